@@ -313,11 +313,7 @@ Result<int> run_import_command(const CliInput& input, Transfer& job) {
   if (input.has("--accept-partial")) return accept_partial_keyspace(job, input.text("--accept-partial"));
   if (input.has("--from") && !input.has("--scan")) return replicate_from_live_redis(input, job);
   if (input.has("--scan")) {
-    CAIRN_TRY(transfer::Scanned scanned,
-              transfer::scan_source_into_temp_file(job.source, job.live(input).spool, job.clock));
-    CAIRN_TRY(const std::string warning, transfer::check_for_unreadable_functions(scanned, job.live(input).choices));
-    if (!warning.empty()) fmt::print(stderr, "warning: {}\n", terminal_text(warning));
-    job.file = std::move(scanned.file);
+    CAIRN_TRY(job.file, transfer::scan_source_for_import(job.live(input)));
   }
   const std::string choice = input.text("--existing", "fail");
   const Existing existing = choice == "fail"   ? Existing::kFail

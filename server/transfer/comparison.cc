@@ -65,6 +65,7 @@ class Comparison::Reply {
 namespace {
 constexpr uint64_t kNoExpiry = UINT64_MAX;  // The reply -1, as an unsigned number.
 constexpr size_t kScoreReplyBytes = 32;
+constexpr uint16_t kFirstVersionWithStreamCounters = 10;
 constexpr uint64_t kSkewMs = 1000;  // the cluster's clock may be so far ahead
 
 // Two HyperLogLogs are equal if their registers are. The encoding and the cached count depend on who has read them.
@@ -356,7 +357,9 @@ void Comparison::compare_stream_entries(const Piece& piece) {
       .any(4)
       .text("last-generated-id")
       .text(value.last_id.text());
-  info.text("max-deleted-entry-id").text(value.highest_deleted.text()).text("entries-added").number(value.added);
+  // Before Redis 7.0 a stream has no such counters, while the cluster has kept them since the full copy.
+  if (piece.version >= kFirstVersionWithStreamCounters)
+    info.text("max-deleted-entry-id").text(value.highest_deleted.text()).text("entries-added").number(value.added);
   send_and_compare_reply(info, "another length, or other ids", {"XINFO", "STREAM", key});
 }
 
@@ -369,36 +372,73 @@ void Comparison::compare_consumer_groups(const Piece& piece) {
   for (const auto& [name, group] : piece.value.groups) {
     groups.array(12).text("name").text(name).any(2).text("pending").number(group.deliveries.size());
     groups.text("last-delivered-id").text(group.last_id.text()).text("entries-read");
-    (!plan_.exact_reads   ? groups.any()
+    (plan_.may_be_replica ? groups.any()
      : group.entries_read ? groups.number(*group.entries_read)
                           : groups.null())
         .any(2);
   }
   send_and_compare_reply(groups, "other groups", {"XINFO", "GROUPS", key});
   for (const auto& [name, group] : piece.value.groups) {
-    // Here the consumer with the empty name holds what XNACK has released, and it stays when those entries have gone.
-    Reply consumers, with_nameless;
-    consumers.array(group.consumers.size());
-    with_nameless.array(group.consumers.size() + 1).array(8).text("name").text("").any(6);
-    for (const auto& consumer : group.consumers) {
-      for (Reply* list : {&consumers, &with_nameless}) list->array(8).text("name").text(consumer.first).any(6);
-    }
-    const auto is_either = [consumers, with_nameless](std::string_view reply) {
-      return Reply::matches(consumers.bytes, reply) || Reply::matches(with_nameless.bytes, reply);
-    };
-    send_and_check_reply(is_either, consumers.bytes.size(), "other consumers",
-                         std::move(Request().add_command({"XINFO", "CONSUMERS", key, name})));
+    std::set<std::string> consumers;
+    for (const auto& consumer : group.consumers) consumers.insert(consumer.first);
+    compare_consumers(key, name, std::move(consumers));
     std::vector<Delivery> pending = group.deliveries;
     std::ranges::sort(pending, {}, &Delivery::id);
     for (size_t at = 0; at < pending.size(); at += kPage) {
       const auto page = std::span(pending).subspan(at, std::min(kPage, pending.size() - at));
-      Reply listed;
-      listed.array(page.size());
-      for (const Delivery& one : page) listed.array(4).text(one.id.text()).text(one.consumer).any().number(one.count);
-      send_and_compare_reply(listed, "other pending entries",
-                             {"XPENDING", key, name, page[0].id.text(), "+", std::to_string(page.size())});
+      compare_pending_entries(key, name, {page.begin(), page.end()});
     }
   }
+}
+
+bool Comparison::excuse_unreplicated(const std::string& key, std::string_view what) {
+  if (plan_.may_be_replica && excused_.insert(what).second) {
+    plan_.warn(fmt::format("the stream {} has {} in the source, as others may. Redis does not replicate that",
+                           quote_and_truncate_name(key), what));
+  }
+  return plan_.may_be_replica;
+}
+
+// A read or a claim that finds no entry creates its consumer only on the master. If a missing consumer has pending
+// entries, their comparison fails.
+void Comparison::compare_consumers(const std::string& key, const std::string& group, std::set<std::string> names) {
+  constexpr size_t kWords = 8, kConsumerReplyBytes = 128;
+  const size_t bytes = kConsumerReplyBytes * names.size();
+  const auto is_right = [this, key, names = std::move(names)](std::string_view reply) {
+    const auto words = flatten_reply(reply);
+    if (!words || words->size() % kWords != 0) return false;
+    size_t found = 0;
+    for (size_t at = 0; at < words->size(); at += kWords) {
+      const std::string& name = (*words)[at + 1];
+      // Here the consumer with the empty name holds what XNACK has released, and stays when those entries have gone.
+      if (!names.contains(name) && !name.empty()) return false;
+      found += names.count(name);
+    }
+    return found == names.size() || excuse_unreplicated(key, "further consumers");
+  };
+  send_and_check_reply(is_right, bytes, "other consumers",
+                       std::move(Request().add_command({"XINFO", "CONSUMERS", key, group})));
+}
+
+// A consumer that reads its pending entries again raises their delivery counts only on the master.
+void Comparison::compare_pending_entries(const std::string& key, const std::string& group, std::vector<Delivery> page) {
+  constexpr size_t kWords = 4, kEntryReplyBytes = 96;
+  Request request;
+  request.add_command({"XPENDING", key, group, page[0].id.text(), "+", std::to_string(page.size())});
+  const size_t bytes = kEntryReplyBytes * page.size();
+  const auto is_right = [this, key, page = std::move(page)](std::string_view reply) {
+    const auto words = flatten_reply(reply);
+    if (!words || words->size() != kWords * page.size()) return false;
+    bool has_lower_count = false;
+    for (size_t i = 0; i < page.size(); ++i) {
+      const auto entry = std::span(*words).subspan(kWords * i, kWords);
+      const auto count = static_cast<uint64_t>(std::strtoll(entry[3].c_str(), nullptr, 10));
+      if (entry[0] != page[i].id.text() || entry[1] != page[i].consumer || count > page[i].count) return false;
+      has_lower_count = has_lower_count || count < page[i].count;
+    }
+    return !has_lower_count || excuse_unreplicated(key, "higher delivery counts");
+  };
+  send_and_check_reply(is_right, bytes, "other pending entries", std::move(request));
 }
 
 Result<void> Comparison::report_extra_keys(uint64_t database, uint64_t named_by) {

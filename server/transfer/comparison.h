@@ -5,6 +5,10 @@
 
 #include "server/transfer/import_survey.h"
 
+namespace cairn::server {
+struct Delivery;
+}
+
 namespace cairn::server::transfer {
 
 using KeyName = std::pair<uint64_t, std::string>;  // A database, and the name of a key in it.
@@ -42,6 +46,11 @@ class Comparison final : public Sink {
   void compare_hash_fields(const Piece& piece);
   void compare_stream_entries(const Piece& piece);
   void compare_consumer_groups(const Piece& piece);
+  void compare_consumers(const std::string& key, const std::string& group, std::set<std::string> names);
+  void compare_pending_entries(const std::string& key, const std::string& group, std::vector<Delivery> page);
+  // Returns whether a difference of this kind is to be expected, and warns of the first one. `what` is a string
+  // literal.
+  bool excuse_unreplicated(const std::string& key, std::string_view what);
   void compare_document(const Piece& piece);
   void compare_samples(const Piece& piece);
   void compare_series_options(const Piece& last_piece);
@@ -67,9 +76,10 @@ class Comparison final : public Sink {
   const Clock& clock_;
   const Report report_;
   Differing* differing_ = nullptr;
-  std::shared_ptr<Subject> subject_;  // Null while the pieces of a key that is not compared come in.
-  Result<void> outcome_;              // The first error that send_and_compare_reply() has met.
-  std::vector<uint64_t> seen_;        // A hash of database and name for each key of the source.
+  std::shared_ptr<Subject> subject_;    // Null while the pieces of a key that is not compared come in.
+  Result<void> outcome_;                // The first error that send_and_compare_reply() has met.
+  std::set<std::string_view> excused_;  // The kinds that excuse_unreplicated() has warned of.
+  std::vector<uint64_t> seen_;          // A hash of database and name for each key of the source.
 };
 
 }  // namespace cairn::server::transfer

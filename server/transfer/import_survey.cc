@@ -11,6 +11,7 @@
 #include "server/commands/keys.h"
 #include "server/commands/series/access.h"
 #include "server/lua/vm/engine.h"
+#include "server/lua/vm/shebang.h"
 #include "server/resp/parser.h"
 #include "server/transfer/cluster_sink.h"
 #include "server/transfer/definitions.h"
@@ -91,9 +92,9 @@ std::string Plan::unsupported_reason(const Command& definition) const {
   if (left_out_keys.find_skip_reason(definition.database, source) != nullptr ||
       left_out_keys.find_skip_reason(definition.database, destination) != nullptr)
     return what + " with a key that is left out";
-  return can_have_compaction_rule(databases.at(definition.database), source, destination)
-             ? ""
-             : what + std::string(kRuleApart);
+  const auto database = databases.find(definition.database);
+  if (database == databases.end()) return what + " between keys that the source lacks";
+  return can_have_compaction_rule(database->second, source, destination) ? "" : what + std::string(kRuleApart);
 }
 
 bool Plan::can_have_compaction_rule(uint64_t database, std::string_view source, std::string_view destination) const {
@@ -137,7 +138,7 @@ Result<std::map<std::string, std::string>> fetch_function_libraries(Target& targ
   std::map<std::string, std::string> libraries;
   for (const std::string& text : *texts) {
     CAIRN_TRY(const lua::Library library, lua::load_library_for_validation(text));
-    libraries[library.name] = text;
+    libraries[library.name] = lua::without_byte_order_mark(text);
   }
   return libraries;
 }
@@ -319,7 +320,7 @@ Result<void> ImportSurvey::take_script_or_library(Code kind, std::string_view te
   if (!library)
     return skip_or_reject_unsupported(nullptr,
                                       fmt::format("a library that does not load ({})", library.error().message));
-  plan_.libraries[library->name] = text;
+  plan_.libraries[library->name] = lua::without_byte_order_mark(text);
   return {};
 }
 

@@ -51,9 +51,9 @@ struct Plan {
   uint64_t keys = 0, due = 0;
   uint64_t commands = 0, digest = 0;  // The number of commands in the source, and a hash of them and of its bitmaps.
   uint64_t selected = 0;              // The database in which the commands that follow the source's keys begin.
-  // A comparison checks expiries only with `exact_expiries`, and the number of entries that a consumer group has read
-  // only with `exact_reads`.
-  bool exact_expiries = true, exact_reads = true;
+  bool exact_expiries = true;         // A comparison checks expiries only with this.
+  // The cluster may have followed the source as a replica, and Redis does not tell those all about consumer groups.
+  bool may_be_replica = false;
   std::map<std::string, uint64_t> warnings;  // Maps each warning to the number of times that it applies.
   // The largest piece, argument and command that the cluster takes.
   size_t piece_bytes = kPieceBytesMax, argument_bytes = SIZE_MAX, command_bytes = SIZE_MAX;

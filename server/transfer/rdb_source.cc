@@ -11,6 +11,7 @@
 #include "server/transfer/left_out.h"
 #include "server/transfer/module_indexes.h"
 #include "server/transfer/propagated_forms.h"
+#include "server/transfer/valkey_compression.h"
 
 namespace cairn::server::transfer {
 namespace {
@@ -32,6 +33,10 @@ enum Opcode : uint8_t {
 };
 
 constexpr std::string_view kRedisVersionOfValkey = "7.2.4";  // Every Valkey states this one in its INFO.
+// The file then has unfinished copies of another server's keys. Leaving them out is no remedy, because the other server
+// may have handed them over before it saved its own file.
+constexpr std::string_view kSlotsWereArriving =
+    "the server has saved it while slots were arriving. Save all masters again when the slot migration is over";
 
 std::string explain_non_rdb_file(std::string_view start) {
   if (start.empty()) return "it is empty";
@@ -157,6 +162,9 @@ class RdbReader {
     const std::string name = in_.read_string(), text = in_.read_string();
     if (name == "lua") pass_code(Code::kScript, text);
     if (name == kUnknownKeyNote) report_unknown_key(text);
+    if (name == kRuleNote) read_rule_note(text);
+    // The text is empty, or ID:SOURCE:DESTINATION:OPERATION:STATE:SLOTS. Slots that leave are still the server's own.
+    if (name == "cluster-asm-task") in_.fail_unless(text.empty() || text.contains(":migrate:"), kSlotsWereArriving);
     if (name == "redis-ver") sink_.take_version(text);
     if (name == "valkey-ver") sink_.take_version(kRedisVersionOfValkey);
     is_base_ = is_base_ || (name == "aof-base" && text == "1");
@@ -170,6 +178,15 @@ class RdbReader {
     const auto version = static_cast<uint16_t>(in.length());
     key_.name = in.read_string();
     if (in_.fail_unless(in.ok())) report_unsupported(&key_, rdb::describe_unknown_type(type, version));
+  }
+
+  void read_rule_note(std::string_view note) {
+    Command rule{key_.database, {}, key_.offset};
+    rdb::Input in(note);
+    while (in.ok() && !in.at_end()) rule.words.push_back(in.read_string());
+    if (!in_.fail_unless(in.ok() && rule.words.size() > 2 && is_rule(rule))) return;
+    sources_[{rule.database, rule.words[2]}] = rule.words[1];
+    rules_.push_back(std::move(rule));
   }
 
   void read_key(rdb::Type type) {
@@ -261,8 +278,7 @@ class RdbReader {
   }
 
   void skip_key_notes() {
-    in_.fail_unless(version_ < rdb::kValkeyVersions,
-                    "Valkey has saved it while slots were arriving. Save it again afterwards");
+    in_.fail_unless(version_ < rdb::kValkeyVersions, kSlotsWereArriving);
     for (uint64_t left = in_.length(); left > 0 && in_.ok(); --left) {
       in_.skip(4);  // the owner of the metadata
       rdb::ModuleParts(in_).expect_end_and_skip_remainder();
@@ -298,7 +314,9 @@ class RdbReader {
 }  // namespace
 
 Result<void> read_rdb(rdb::Input::More bytes, size_t piece_bytes, Sink& sink, FilePlace place, size_t text_bytes_max) {
-  return RdbReader(std::move(bytes), piece_bytes, sink, place, text_bytes_max).read();
+  ValkeyDecompressor file(std::move(bytes));
+  Result<void> done = RdbReader([&file] { return file.next(); }, piece_bytes, sink, place, text_bytes_max).read();
+  return file.fault().empty() ? done : Error{ErrorCode::kCorruption, file.fault()};
 }
 
 }  // namespace cairn::server::transfer

@@ -13,9 +13,13 @@ enum class FilePlace : uint8_t { kAlone, kInner, kLast };
 // A file that Cairn writes itself may have a note with this name in place of a key whose type it does not know. The
 // text has the type as a byte, the RDB version as a length, and the key as a string.
 inline constexpr std::string_view kUnknownKeyNote = "cairn-unknown-key";
+// Such a file has a note with this name for each rule of a time series, because DUMP leaves rules out. The text has the
+// words of TS.CREATERULE as strings.
+inline constexpr std::string_view kRuleNote = "cairn-rule";
 
-// Hands the file's content to the sink. The input may be any bytes; an error names the key and the offset. The checksum
-// is verified only after the last key. A key with an element above `text_bytes_max` is reported as unsupported.
+// Hands the file's content to the sink. The input may be any bytes, also compressed by Valkey; an error names the key
+// and the offset. The checksum is verified only after the last key. A key with an element above `text_bytes_max` is
+// reported as unsupported.
 Result<void> read_rdb(rdb::Input::More bytes, size_t piece_bytes, Sink& sink, FilePlace place = FilePlace::kAlone,
                       size_t text_bytes_max = kStringBytesMax);
 

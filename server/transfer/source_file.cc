@@ -3,11 +3,15 @@
 #include <fmt/format.h>
 #include <zlib.h>
 
+#include <cstdio>
 #include <filesystem>
 #include <iomanip>
 #include <map>
+#include <optional>
 #include <sstream>
 
+#include "config/text.h"
+#include "server/resp/number.h"
 #include "server/transfer/rdb_source.h"
 
 namespace cairn::server::transfer {
@@ -18,13 +22,16 @@ Error invalid_source_file_error(const std::string& path, const std::string& reas
   return {ErrorCode::kInvalidArgument, path + ": " + reason};
 }
 
+bool has_name_of_manifest(std::string_view path) {
+  return path.ends_with(".manifest") || path.ends_with(".manifest.gz");
+}
+
 Result<std::string> find_aof_manifest(const std::string& path) {
   std::vector<std::string> found;
   std::error_code failed;
   for (std::filesystem::directory_iterator at(path, failed), end; !failed && at != end; at.increment(failed)) {
     const std::string name = at->path().filename();
-    if ((name.ends_with(".manifest") || name.ends_with(".manifest.gz")) && !name.starts_with("temp-"))
-      found.push_back(at->path());
+    if (has_name_of_manifest(name) && !name.starts_with("temp-")) found.push_back(at->path());
   }
   if (found.size() == 1) return found[0];
   return invalid_source_file_error(
@@ -37,6 +44,37 @@ std::string read_first_bytes(gzFile file) {
   gzrewind(file);
   text.resize(static_cast<size_t>(std::max(gzread(file, text.data(), kReadBytes), 0)));
   return text;
+}
+
+// People edit a manifest to drop a damaged file, so it is read like any other text.
+Result<std::string> read_manifest_text(gzFile file) {
+  std::string bytes = read_first_bytes(file);
+  int failure = Z_OK;
+  gzerror(file, &failure);
+  if (failure != Z_OK) return Error{ErrorCode::kIoError, "cannot be read to its end"};
+  if (bytes.size() == kReadBytes) return Error{ErrorCode::kInvalidArgument, "has 256 KiB or more"};
+  const std::unique_ptr<std::FILE, int (*)(std::FILE*)> text(::fmemopen(bytes.data(), bytes.size(), "r"), std::fclose);
+  return text ? config::read_text(*text) : Error{ErrorCode::kIoError, "cannot be read"};
+}
+
+struct ManifestLine {
+  std::string name, type;
+  int64_t sequence = 0;
+};
+
+// A line is "file NAME seq 1 type b", and may have further pairs. A pair that occurs twice means that lines were
+// joined.
+std::optional<ManifestLine> parse_manifest_line(const std::string& line) {
+  std::map<std::string, std::string> fields;
+  std::istringstream words(line);
+  for (std::string name, value; words >> name;) {
+    if (!(words >> std::quoted(value)) || !fields.emplace(name, value).second) return std::nullopt;
+  }
+  ManifestLine parsed{fields["file"], fields["type"]};
+  if (parsed.name.empty() || parsed.name.contains('/') || !parse_integer(fields["seq"], parsed.sequence) ||
+      (parsed.type != "b" && parsed.type != "i" && parsed.type != "h"))
+    return std::nullopt;
+  return parsed;
 }
 }  // namespace
 
@@ -58,25 +96,33 @@ Result<SourceFile> SourceFile::open(const std::string& path) {
   source.listed_ = std::filesystem::is_directory(path, failed);
   CAIRN_TRY(const std::string file, source.listed_ ? find_aof_manifest(path) : Result<std::string>(path));
   CAIRN_TRY(const Part part, open_plain_or_gzip_file(file));
-  source.listed_ = source.listed_ || read_first_bytes(part.file.get()).starts_with("file ");
+  source.listed_ = has_name_of_manifest(file) || read_first_bytes(part.file.get()).starts_with("file ");
   source.listed_ ? void() : source.parts_.push_back(part);
   if (source.listed_) CAIRN_TRY_VOID(source.open_files_in_manifest(part));
   return source;
 }
 
-// A line is "file NAME seq 1 type b". The base comes first, then the increments; history is left out.
+// The base comes first, then the increments; history is left out.
 Result<void> SourceFile::open_files_in_manifest(const Part& manifest) {
-  std::istringstream lines(read_first_bytes(manifest.file.get()));
-  for (std::string line; std::getline(lines, line);) {
-    if (line.empty() || line.starts_with('#')) continue;
-    std::map<std::string, std::string> fields;
-    std::istringstream words(line);
-    for (std::string name, value; words >> name >> std::quoted(value);) fields[name] = value;
-    const std::string &name = fields["file"], &type = fields["type"];
-    if (name.empty() || name.contains('/') || (type != "b" && type != "i" && type != "h"))
-      return invalid_source_file_error(manifest.path,
-                                       "this line of the manifest is malformed: " + quote_and_truncate_name(line));
+  const Result<std::string> text = read_manifest_text(manifest.file.get());
+  if (!text) return invalid_source_file_error(manifest.path, "the manifest " + text.error().message);
+  std::istringstream lines(*text);
+  std::map<std::string, int64_t> last_of_type;
+  for (std::string line; std::getline(lines >> std::ws, line);) {
+    if (line.starts_with('#')) continue;
+    const auto refusal = [&](std::string_view why) {
+      return invalid_source_file_error(
+          manifest.path, fmt::format("this line of the manifest {}: {}", why, quote_and_truncate_name(line)));
+    };
+    const std::optional<ManifestLine> parsed = parse_manifest_line(line);
+    if (!parsed) return refusal("is malformed");
+    const auto& [name, type, sequence] = *parsed;
     if (type == "h") continue;
+    // Redis refuses these too. Their commands would be applied twice, or in the wrong order.
+    if (const auto last = last_of_type.find(type);
+        last != last_of_type.end() && (type == "b" || sequence <= last->second))
+      return refusal(type == "b" ? "names a second base" : "is repeated or out of order");
+    last_of_type[type] = sequence;
     const std::string path = std::filesystem::path(manifest.path).replace_filename(name);
     std::error_code failed;
     const bool packed = !std::filesystem::exists(path, failed) && std::filesystem::exists(path + ".gz", failed);

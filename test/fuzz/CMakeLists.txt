@@ -31,7 +31,8 @@ cairn_fuzz(search_fuzz 3000 cairn_server_core)
 cairn_fuzz(json_fuzz 5000 cairn_server_core)
 cairn_fuzz(acl_fuzz 3000 cairn_server_core)
 cairn_fuzz(rdb_fuzz 2000 cairn_server_core SOURCES transfer/rdb_source.cc transfer/piece.cc transfer/aof_source.cc
-           transfer/large_commands.cc transfer/propagated_forms.cc transfer/definitions.cc transfer/module_indexes.cc)
+           transfer/large_commands.cc transfer/propagated_forms.cc transfer/definitions.cc transfer/module_indexes.cc
+           transfer/valkey_compression.cc)
 cairn_fuzz(peer_fuzz 10000 cairn_server_core OpenSSL::Crypto SOURCES net/peer_wire.cc routing/forward/relay.cc
   routing/forward/script_texts.cc cluster/wire/frame_sender.cc
   cluster/wire/peer_frames.cc cluster/wire/range_facts.cc cluster/wire/replica_report.cc cluster/wire/snapshot_frames.cc

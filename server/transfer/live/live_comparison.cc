@@ -104,7 +104,7 @@ class LiveComparison {
     CAIRN_TRY_VOID(pass(survey));
     CAIRN_TRY(Plan plan, survey.validate_and_take_plan());
     plan.exact_expiries = scanned.exact_expiries;
-    plan.exact_reads = false;  // Redis 7.0 does not tell its replicas.
+    plan.may_be_replica = true;
     const Comparison::Differing before = std::exchange(differing_, {});
     Comparison comparison(job_.target, plan, job_.clock,
                           [&](const std::string& line) { verdict_.differences.push_back(line); });

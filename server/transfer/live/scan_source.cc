@@ -1,6 +1,7 @@
 #include "server/transfer/live/scan_source.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -13,6 +14,7 @@
 #include "server/resp/error_texts.h"
 #include "server/resp/reply_parser.h"
 #include "server/transfer/live/replication_spool.h"
+#include "server/transfer/live/source_definitions.h"
 #include "server/transfer/live/source_sentinels.h"
 #include "server/transfer/rdb_source.h"
 
@@ -20,11 +22,22 @@ namespace cairn::server::transfer {
 namespace {
 constexpr size_t kKeysAtOnce = 500;
 
+struct ScanScope {
+  const std::vector<KeyName>* only = nullptr;  // Null: all keys and libraries.
+  bool has_definitions = false;                // The scan also asks for indexes and rules.
+};
+
+bool is_dump_of_series(std::string_view body) {
+  rdb::Input in(body);
+  return static_cast<rdb::Type>(in.u8()) == rdb::Type::kModule &&
+         rdb::module_name(in.length()) == to_string(ValueType::kSeries);
+}
+
 // Writes the source's keys as an RDB file. A DUMP payload has the same encoding as an RDB record without the key name.
 class SourceScan {
  public:
-  SourceScan(const std::string& path, const Clock& clock, const std::vector<KeyName>* only)
-      : out_(path, std::ios::binary), clock_(clock), only_(only) {
+  SourceScan(const std::string& path, const Clock& clock, ScanScope scope)
+      : out_(path, std::ios::binary), clock_(clock), only_(scope.only), has_definitions_(scope.has_definitions) {
     out_ << "REDIS0000";
   }
 
@@ -102,6 +115,7 @@ class SourceScan {
   Result<void> take_database(SourceClient& client, uint64_t database) {
     constexpr int kTries = 3;
     CAIRN_TRY_VOID(select(client, database));
+    if (has_definitions_) CAIRN_TRY_VOID(take_index_names(client));
     for (int tries = 1;; ++tries) {
       CAIRN_TRY(const size_t found, take_selected_database(client));
       if (found != 0) break;
@@ -117,6 +131,37 @@ class SourceScan {
       }
     }
     return select(client, 0);
+  }
+
+  Result<void> note_refusal_or_fail(const Error& error) {
+    if (error.code != ErrorCode::kUnsupported) return error;
+    scanned.definitions_refused = error.message;
+    return {};
+  }
+
+  Result<void> take_index_names(SourceClient& client) {
+    const auto names = fetch_index_names(client, selected_);
+    if (!names) return note_refusal_or_fail(names.error());
+    for (const std::string& name : *names) scanned.indexes[selected_].insert(name);
+    return {};
+  }
+
+  Result<void> take_rules(SourceClient& client, std::span<const std::string> series) {
+    const auto rules = fetch_rules_of_series(client, series);
+    if (!rules) return note_refusal_or_fail(rules.error());
+    for (const std::vector<std::string>& words : *rules) {
+      std::string note;
+      for (const std::string& word : words) rdb::put_string(note, word);
+      write_note(kRuleNote, note);
+    }
+    return {};
+  }
+
+  void write_note(std::string_view name, std::string_view text) {
+    std::string record(1, static_cast<char>(rdb::kNoteRecord));
+    rdb::put_string(record, name);
+    rdb::put_string(record, text);
+    out_ << record;
   }
 
   // Returns the number of keys that SCAN has named.
@@ -137,8 +182,8 @@ class SourceScan {
   // No reader could find the end of a value of an unknown type, so a note takes its place.
   void write_key(const std::string& key, uint64_t expire_ms, std::string_view body) {
     const auto type = static_cast<rdb::Type>(Decoder(body).u8());
-    std::string record;
     if (rdb::is_known_type(type, version_)) {
+      std::string record;
       rdb::put_expiry_type_and_key(record, type, key, expire_ms);
       out_ << record << body.substr(std::min<size_t>(body.size(), 1));
       return;
@@ -146,9 +191,7 @@ class SourceScan {
     std::string note(1, static_cast<char>(type));
     rdb::put_length(note, version_);
     rdb::put_string(note, key);
-    rdb::put_string(record += static_cast<char>(rdb::kNoteRecord), kUnknownKeyNote);
-    rdb::put_string(record, note);
-    out_ << record;
+    write_note(kUnknownKeyNote, note);
   }
 
   Result<void> take_keys(SourceClient& client, std::span<const std::string> keys) {
@@ -156,6 +199,7 @@ class SourceScan {
     for (const std::string& key : keys)
       request.add_command({"DUMP", key}).add_command({exact_ ? "PEXPIRETIME" : "PTTL", key});
     CAIRN_TRY_VOID(client.send(request.bytes));
+    std::vector<std::string> series;
     for (const std::string& key : keys) {
       CAIRN_TRY(const std::string_view dump_bytes, client.receive_error_or_last_reply());
       const std::string dump(dump_bytes);  // The next receive_error_or_last_reply() ends the view.
@@ -172,26 +216,28 @@ class SourceScan {
           expiry.number < 0 ? 0 : static_cast<uint64_t>(expiry.number) + (exact_ ? 0 : clock_.wall_ms());
       write_key(key, ms, body);
       if (only_ != nullptr) scanned.prints[{selected_, key}] = hash64(body, exact_ ? ms : 0);
+      if (has_definitions_ && is_dump_of_series(body)) series.push_back(key);
     }
-    return {};
+    return take_rules(client, series);
   }
 
   std::ofstream out_;
   const Clock& clock_;
   const std::vector<KeyName>* only_;
+  const bool has_definitions_;
   uint16_t version_ = 9;
   uint64_t selected_ = 0;
   bool exact_ = true;
 };
 
 Result<Scanned> scan_source_into_file(const std::string& path, const SourceAccess& access, const Clock& clock,
-                                      const std::vector<KeyName>* only) {
+                                      ScanScope scope) {
   CAIRN_TRY(const std::vector<SourceShard> shards, discover_source_shards(access, access.address));
-  SourceScan scan(path, clock, only);
+  SourceScan scan(path, clock, scope);
   for (const SourceShard& shard : shards) {
     CAIRN_TRY(SourceClient client, SourceClient::connect_and_log_in(access, shard.addresses[0]));
     CAIRN_TRY_VOID(scan.take_shard(client, shard.slots, &shard == shards.data()));
-    if (only == nullptr) CAIRN_TRY_VOID(check_server_is_current(access, shard.addresses[0], clock));
+    if (scope.only == nullptr) CAIRN_TRY_VOID(check_server_is_current(access, shard.addresses[0], clock));
   }
   // Keys that have moved to a shard after its scan would be missing.
   CAIRN_TRY(const std::vector<SourceShard> afterwards, discover_source_shards(access, access.address));
@@ -200,6 +246,46 @@ Result<Scanned> scan_source_into_file(const std::string& path, const SourceAcces
   if (!scan.finish()) return errno_error_for_path(path);
   CAIRN_TRY(scan.scanned.file, SourceFile::open(path));
   return std::move(scan.scanned);
+}
+
+Result<Scanned> scan_into_unlinked_file(const SourceAccess& access, const std::string& directory, const Clock& clock,
+                                        ScanScope scope) {
+  CAIRN_TRY_VOID(make_spool_directory(directory));
+  std::string name = directory + "/scan-XXXXXX";
+  const int fd = ::mkstemp(name.data());
+  if (fd < 0) return errno_error_for_path(name);
+  ::unlink(name.c_str());  // Unlinked at once, so that no file is left however the process ends.
+  ::rmdir(directory.c_str());
+  Result<Scanned> scanned = scan_source_into_file(fmt::format("/proc/self/fd/{}", fd), access, clock, scope);
+  ::close(fd);
+  return scanned;
+}
+
+Result<void> leave_out_or_fail(const LiveJob& job, const std::string& what, std::string_view remedy) {
+  if (!job.choices.skip_unsupported) {
+    return Error{
+        ErrorCode::kUnsupported,
+        fmt::format("--scan cannot copy {}. {}, or add --skip-unsupported. Nothing was written", what, remedy)};
+  }
+  job.tell("warning: left out: " + what);
+  return {};
+}
+
+// FT.INFO hides aliases, synonyms and some options, so an index that was rebuilt from it could give other answers.
+Result<void> check_cluster_has_indexes(const LiveJob& job, const Scanned& scanned) {
+  std::vector<std::string> missing;
+  for (const auto& [own, names] : scanned.indexes) {
+    const uint64_t database = job.choices.databases.contains(own) ? job.choices.databases.at(own) : own;
+    CAIRN_TRY(const std::string reply, job.target.send_and_await_reply(database, {"FT._LIST"}));
+    CAIRN_TRY(const std::vector<std::string> present, flatten_reply(reply));
+    for (const std::string& name : names) {
+      if (std::ranges::find(present, name) == present.end())
+        missing.push_back(fmt::format("the index {} of database {}", quote_and_truncate_name(name), own));
+    }
+  }
+  if (missing.empty()) return {};
+  return leave_out_or_fail(job, fmt::format("{}", fmt::join(missing, ", ")),
+                           "Create each index and its aliases in the cluster first");
 }
 }  // namespace
 
@@ -212,15 +298,19 @@ Result<std::string> check_for_unreadable_functions(const Scanned& scanned, const
 
 Result<Scanned> scan_source_into_temp_file(const SourceAccess& access, const std::string& directory, const Clock& clock,
                                            const std::vector<KeyName>* only) {
-  CAIRN_TRY_VOID(make_spool_directory(directory));
-  std::string name = directory + "/scan-XXXXXX";
-  const int fd = ::mkstemp(name.data());
-  if (fd < 0) return errno_error_for_path(name);
-  ::unlink(name.c_str());  // Unlinked at once, so that no file is left however the process ends.
-  ::rmdir(directory.c_str());
-  Result<Scanned> scanned = scan_source_into_file(fmt::format("/proc/self/fd/{}", fd), access, clock, only);
-  ::close(fd);
-  return scanned;
+  return scan_into_unlinked_file(access, directory, clock, {.only = only});
+}
+
+Result<SourceFile> scan_source_for_import(const LiveJob& job) {
+  CAIRN_TRY(Scanned scanned, scan_into_unlinked_file(job.source, job.spool, job.clock, {.has_definitions = true}));
+  CAIRN_TRY(const std::string warning, check_for_unreadable_functions(scanned, job.choices));
+  if (!warning.empty()) job.tell("warning: " + warning);
+  if (!scanned.definitions_refused.empty()) {
+    CAIRN_TRY_VOID(leave_out_or_fail(
+        job, "the indexes or rules that the source may have; " + scanned.definitions_refused, "Allow that command"));
+  }
+  CAIRN_TRY_VOID(check_cluster_has_indexes(job, scanned));
+  return std::move(scanned.file);
 }
 
 }  // namespace cairn::server::transfer

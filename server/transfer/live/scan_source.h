@@ -3,6 +3,7 @@
 #pragma once
 
 #include "server/transfer/comparison.h"
+#include "server/transfer/live/live_import.h"
 #include "server/transfer/live/source_client.h"
 #include "server/transfer/source_file.h"
 
@@ -19,6 +20,9 @@ struct Scanned {
   // The source says that it has functions. If it does not say so, a refusal may mean that it knows no FUNCTION command.
   bool has_functions = false;
   std::set<uint64_t> databases = {};  // All databases that were scanned, including the empty ones.
+  // Only scan_source_for_import() sets the next two.
+  std::map<uint64_t, std::set<std::string>> indexes = {};  // The names of the indexes of each database.
+  std::string definitions_refused = {};  // The source's refusal to show its indexes or rules, if there was one.
 };
 
 // Returns a warning or nothing. It fails if functions would be lost and the user has not allowed that.
@@ -27,5 +31,9 @@ Result<std::string> check_for_unreadable_functions(const Scanned& scanned, const
 // Scans all keys and libraries, or only the keys in `only` if that is not null. The file is made in `directory`.
 Result<Scanned> scan_source_into_temp_file(const SourceAccess& access, const std::string& directory, const Clock& clock,
                                            const std::vector<KeyName>* only = nullptr);
+
+// Scans all keys, libraries and rules of time series. Fails if the source has something that the file lacks, unless the
+// cluster has it already or the user has allowed the loss.
+Result<SourceFile> scan_source_for_import(const LiveJob& job);
 
 }  // namespace cairn::server::transfer

@@ -1,12 +1,14 @@
 #!/usr/bin/env python3
 """An import succeeds only with the right data, also if Sentinel monitors its source or the source hides some facts.
 
-VALKEY_9 may name a further source."""
+REDIS_6, REDIS_7_4, REDIS_8 and VALKEY_9 may name further sources."""
 import contextlib
+import random
+import re
 from pathlib import Path
 
 from following_import import caught_up, following, of, redis, rewritten
-from harness.cluster import Cluster, expect, free_base, wait_for
+from harness.cluster import ROOT, Cluster, expect, free_base, wait_for
 from harness.command_line import cairnd
 from harness.redis_server import RedisServer
 from harness.resp import Client, encode
@@ -148,6 +150,86 @@ def incomplete_files(workspace):
         expect(new("LRANGE", "queue", 0, -1) == [b"a"], "a refused import has written")
 
 
+def edited_manifests(workspace):
+    """A manifest gives all its files as any editor saves it, and is refused if a file would come twice or too early."""
+    node = Cluster(workspace.path, 1, FEW_RANGES).start().nodes[0]
+    manifest = Path(workspace.sub("folder"), "a.manifest")
+    lines = ["file base seq 1 type b", "file nine seq 9 type i", "file ten seq 10 type i"]
+    for line in lines:
+        manifest.with_name(line.split()[1]).write_bytes(encode("RPUSH", "queue", line))
+    for text in "\r".join(lines), "\ufeff" + "\r\n".join(lines) + "\r\n\r\n", "# mended\n  " + " \n \n".join(lines):
+        manifest.write_bytes(text.encode())
+        for path in manifest, manifest.parent:
+            cairnd("import", to(node), path, "--dry-run", says="would import 3 commands")
+    for text, says in ((" ".join(lines).encode(), "is malformed"), ("\n".join(lines).encode("utf-16"), "UTF-16"),
+                       ("\n".join(lines + lines[2:]).encode(), "repeated"), ("\n".join(lines[::-1]).encode(), "out of order"),
+                       ("\n".join(lines[:1] + lines).encode(), "second base"), (("\n" * 2**18).join(lines).encode(), "256 KiB")):
+        manifest.write_bytes(text)
+        cairnd("import", to(node), manifest.parent, "--dry-run", code=2, says=says)
+
+
+def arriving_slots(workspace, program):
+    """During a slot migration, the file of the master that gets the slots is refused, and that of their owner is taken."""
+    node = Cluster(workspace.path, 1, FEW_RANGES).start().nodes[0]
+    folders, buses = [workspace.sub(name) for name in ("owner", "heir")], [free_base(), free_base()]
+    with contextlib.ExitStack() as stack:
+        owner, heir = servers = [stack.enter_context(redis(workspace, "--cluster-enabled", "yes", "--cluster-port", bus, "--enable-debug-command", "yes",
+                                                           program=program, directory=folder)) for folder, bus in zip(folders, buses)]
+        run_all(owner, [("CLUSTER", "ADDSLOTSRANGE", 0, 16382), ("CLUSTER", "MEET", "127.0.0.1", heir.port, buses[1])])
+        run_all(heir, [("CLUSTER", "ADDSLOTS", 16383)])
+        wait_for(lambda: all(b"cluster_state:ok" in server("CLUSTER", "INFO") for server in servers), "Redis Cluster", 60)
+        run_all(owner, [("SET", "{bar}%d" % i, i) for i in range(10)] + [("DEBUG", "ASM-FAILPOINT", "migrate-main-channel", "handoff-prep")])
+        run_all(heir, [("SAVE",)])
+        cairnd("import", to(node), Path(folders[1], "dump.rdb"), says="imported 0 keys")
+        run_all(heir, [("CLUSTER", "MIGRATION", "IMPORT", 0, 8000)])
+        wait_for(lambda: b"wait-stream-eof" in heir("CLUSTER", "MIGRATION", "STATUS", "ALL")[0], "the keys of the slots", 60)
+        for server in servers:
+            wait_for(lambda: server("SAVE") == b"OK", "the end of the process that has sent the keys", 30)
+    cairnd("import", to(node), Path(folders[1], "dump.rdb"), "--skip-unsupported", code=1, says="while slots were arriving")
+    cairnd("import", to(node), Path(folders[0], "dump.rdb"), says="imported 10 keys")
+
+
+def random_stream_commands(rng, key):
+    """Workers read, restart, claim and acknowledge. No entry is deleted while it is pending, because Redis 6 would keep it so."""
+    commands = [("XADD", key, number, "f", "v") for number in range(1, 9)] + [("XDEL", key, 4), ("XGROUP", "CREATE", key, "g", 0)]
+    for _ in range(6):
+        name, entry = rng.choice("abc"), rng.randint(1, 9)
+        commands.append(rng.choice((f"XREADGROUP GROUP g {name} COUNT 3 STREAMS {key} >", f"XREADGROUP GROUP g {name} STREAMS {key} 0",
+                                    f"XREADGROUP GROUP g {name} COUNT 1 NOACK STREAMS {key} >", f"XACK {key} g {entry}",
+                                    f"XCLAIM {key} g {name} 0 {entry}", f"XAUTOCLAIM {key} g {name} 0 {entry} COUNT 1")).split())
+    return commands
+
+
+def cutover_by_the_manual(workspace, program="redis-server"):
+    """The manual's user can import and verify. What Redis does not replicate is no difference, but what it replicates is."""
+    node, rng = Cluster(workspace.path, 1, FEW_RANGES).start().nodes[0], random.Random(1)
+    user = re.search(r"^ACL SETUSER importer [^`]*", Path(ROOT, "docs/operating/migration.md").read_text(), re.M)[0].split()
+    with redis(workspace, program=program) as old, node.client_connection() as new:
+        if b"redis_version:6." in old("INFO", "server"):
+            user.remove("+function|dump")
+        else:
+            run_all(old, [("FUNCTION", "LOAD", LIBRARY)])
+        run_all(old, [user, ("SELECT", 3), ("SET", "k", 1, "EX", 9999), ("SELECT", 0)])
+        Path(workspace.path, "password").write_text("PASSWORD\n")
+        origin, words = of(old).replace("//", "//importer@"), (to(node), "--from-password-file=password")
+        cairnd("import", origin, *words, "--scan", "--dry-run", says="would import 1 key", cwd=workspace.path)
+        with following(workspace, old, *words, source=origin) as importer:
+            try:
+                caught_up(workspace, old)
+                run_all(old, [command for number in range(60) for command in random_stream_commands(rng, "s%d" % number)])
+                for key in "count", "owner", "stranger":
+                    run_all(old, [("XGROUP", "CREATE", key, "g", 0, "MKSTREAM"), ("XADD", key, 1, "f", "v"), ("XGROUP", "CREATECONSUMER", key, "g", "b"),
+                                  ("XREADGROUP", "GROUP", "g", "a", "STREAMS", key, ">")])
+                caught_up(workspace, old)
+            finally:
+                importer.kill()
+        cairnd("import", origin, *words, "--switch", says="switched", cwd=workspace.path)
+        said = cairnd("verify", origin, *words, says="all equal", cwd=workspace.path)
+        expect("higher delivery counts" in said and "further consumers" in said and "left out" not in said, said)
+        run_all(new, [("XCLAIM", "count", "g", "a", 0, 1), ("XCLAIM", "owner", "g", "b", 0, 1, "JUSTID"), ("XGROUP", "CREATECONSUMER", "stranger", "g", "c")])
+        cairnd("verify", origin, *words, code=1, says="3 differences", cwd=workspace.path)
+
+
 def main():
     runner = Runner(__doc__)
     runner.check("switch_under_sentinel", switch_under_sentinel)
@@ -157,6 +239,11 @@ def main():
     runner.check("hidden_facts", hidden_facts)
     runner.check("unknown_commands", unknown_commands)
     runner.check("incomplete_files", incomplete_files)
+    runner.check("edited_manifests", edited_manifests)
+    runner.check_with("REDIS_8", "arriving_slots", arriving_slots)
+    runner.check("cutover_by_the_manual", cutover_by_the_manual)
+    for variable in "REDIS_6", "REDIS_7_4", "REDIS_8", "VALKEY_9":
+        runner.check_with(variable, "cutover_by_the_manual_" + variable.lower(), cutover_by_the_manual)
     runner.finish()
 
 

@@ -13,7 +13,7 @@ from pathlib import Path
 from exported_files import loaded, redis_cli, source
 from harness import module_records as records
 from harness.backup_place import Place
-from harness.cluster import Cluster, expect, free_base
+from harness.cluster import Cluster, expect, free_base, wait_for
 from harness.command_line import cairnd
 from harness.module_records import Typed, cbor, document, field, index, indexes, payload, rdb_file, record, series
 from harness.resp import Error, encode
@@ -140,16 +140,13 @@ def import_of_a_file(workspace):
 
 
 @contextlib.contextmanager
-def master(copy, stream, version=b"8.2.0"):
-    """Yields the port of a server that sends a replica this full copy and these commands, and takes no further writes."""
+def stand_in(answer):
+    """Yields the port of a server that sends what `answer` returns for the words of each command."""
     class Connection(socketserver.StreamRequestHandler):
         def handle(self):
-            info = b"redis_version:%s\r\ncluster_enabled:0\r\nrole:master\r\nmaster_repl_offset:%d\r\ndb0:keys=1\r\n" % (version, len(stream))
-            replies = {b"INFO": b"$%d\r\n%s\r\n" % (len(info), info), b"PSYNC": b"+FULLRESYNC history 0\r\n$%d\r\n%s%s" % (len(copy), copy, stream)}
             with contextlib.suppress(ConnectionError):
                 while head := self.rfile.readline():
-                    words = [(self.rfile.readline(), self.rfile.readline().strip())[1] for _ in range(int(head[1:]))]
-                    self.wfile.write(b"" if b"ACK" in words else replies.get(words[0], b"+OK\r\n"))
+                    self.wfile.write(answer([(self.rfile.readline(), self.rfile.readline().strip())[1] for _ in range(int(head[1:]))]))
     socketserver.TCPServer.allow_reuse_address = True
     with socketserver.ThreadingTCPServer(("127.0.0.1", free_base()), Connection) as server:
         threading.Thread(target=server.serve_forever, args=(0.01,)).start()
@@ -157,6 +154,17 @@ def master(copy, stream, version=b"8.2.0"):
             yield server.server_address[1]
         finally:
             server.shutdown()
+
+
+def bulk(text):
+    return b"$%d\r\n%s\r\n" % (len(text), text)
+
+
+def master(copy, stream, version=b"8.2.0"):
+    """A server that sends a replica this full copy and these commands, and takes no further writes."""
+    info = b"redis_version:%s\r\ncluster_enabled:0\r\nrole:master\r\nmaster_repl_offset:%d\r\ndb0:keys=1\r\n" % (version, len(stream))
+    replies = {b"INFO": bulk(info), b"PSYNC": b"+FULLRESYNC history 0\r\n$%d\r\n%s%s" % (len(copy), copy, stream)}
+    return stand_in(lambda words: b"" if b"ACK" in words else replies.get(words[0], b"+OK\r\n"))
 
 
 def import_of_commands(workspace, live):
@@ -278,6 +286,46 @@ def scan_of_another_cairn(workspace):
     cairnd("verify", to(new), origin, code=1, says="'wide': another number of items\ncompared 2 keys: 1 difference", cwd=workspace.path)
 
 
+def scan_of_indexes(workspace):
+    """`import --scan` names the indexes that the cluster lacks, and does not take a refusal to list them for none."""
+    old, new = (Cluster(workspace.sub(name), 1, FEW_RANGES).start().nodes[0] for name in ("old", "new"))
+    words = "import", to(new), "--scan", "--from=redis://127.0.0.1:%d" % old.client
+    definitions = [("SELECT", 3), ("FT.CREATE", "pets", "SCHEMA", "city", "TAG"), ("SELECT", 0), ("FT.CREATE", "people", "SCHEMA", "city", "TAG")]
+    with old.client_connection() as there, new.client_connection() as here:
+        run_all(there, [*definitions, ("HSET", "ada", "city", "oslo"), ("ACL", "SETUSER", "bob", "on", ">pw", "~*", "+@all", "-ft._list")])
+        cairnd(*words, code=1, says="the index 'people' of database 0, the index 'pets' of database 3", cwd=workspace.path)
+        expect(here("DBSIZE") == 0, "a refused import has written")
+        cairnd(*words, "--dry-run", "--skip-unsupported", says="left out: the index 'people'", cwd=workspace.path)
+        run_all(here, definitions)
+        cairnd(*words[:-1], words[-1].replace("//", "//bob@"), code=1, says="it answers FT._LIST", cwd=workspace.path, env={"CAIRN_SOURCE_PASSWORD": "pw"})
+        cairnd(*words, says="imported 1 key", cwd=workspace.path)
+        wait_for(lambda: here("FT.SEARCH", "people", "@city:{oslo}", "NOCONTENT") == [1, b"ada"], "the index")
+
+
+def scan_of_rules(workspace):
+    """DUMP of RedisTimeSeries has no rules, so `import --scan` takes them from TS.INFO. The search module lists its indexes in every database."""
+    node = Cluster(workspace.path, 1, FEW_RANGES).start().nodes[0]
+    info = b"*4\r\n+labels\r\n*1\r\n" + encode("rules", "none") + b"+rules\r\n"
+    replies = {b"INFO": bulk(b"cluster_enabled:0\r\n# Keyspace\r\nmodule:name=search,ver=1\r\n"), b"SELECT 2": b"-ERR out of range\r\n",
+               b"FUNCTION": bulk(payload(b"")), b"PEXPIRETIME": b":-1\r\n", b"FT._LIST": b"*1\r\n+people\r\n",
+               b"SCAN": b"*2\r\n" + bulk(b"0") + encode("{a}raw", "{a}sums"), b"TS.INFO {a}sums": info + b"*0\r\n",
+               b"TS.INFO {a}raw": info + b"*1\r\n*4\r\n" + bulk(b"{a}sums") + b":10\r\n+SUM\r\n:3\r\n",
+               b"DUMP {a}raw": bulk(payload(series("{a}raw", [(4, 1.0), (14, 2.0)]))), b"DUMP {a}sums": bulk(payload(series("{a}sums", [(3, 1.0)])))}
+    with stand_in(lambda words: replies.get(b" ".join(words), replies.get(words[0], b"+OK\r\n"))) as port, node.client_connection() as client:
+        words = "import", to(node), "--scan", "--from=redis://127.0.0.1:%d" % port
+        run_all(client, [("FT.CREATE", "people", "SCHEMA", "city", "TAG")])
+        cairnd(*words, says="imported 4 keys", cwd=workspace.path)
+        for database in 0, 1:
+            run_all(client, [("SELECT", database), ("TS.MADD", "{a}raw", 15, 4, "{a}raw", 24, 8)])
+            sums = [(ms, float(value)) for ms, value in client("TS.RANGE", "{a}sums", "-", "+")]
+            expect(sums == [(3, 1), (13, 6)], "the rule gives %s" % sums)
+        for command, refusal in (b"TS.INFO {a}raw", b"-NOPERM no\r\n"), (b"FT._LIST", b"-ERR unknown command\r\n"):
+            replies[command], before = refusal, replies[command]
+            cairnd(*words, code=1, says="it answers " + command.split()[0].decode(), cwd=workspace.path)
+            cairnd(*words, "--dry-run", "--existing=replace", "--skip-unsupported", says="left out: the indexes or rules", cwd=workspace.path)
+            replies[command] = before
+
+
 def backups(workspace, largest):
     """The largest document has almost 32 MiB, six times as much as text, and rows that no transaction holds."""
     store, key, part = workspace.sub("store"), "long name " * (200 if largest else 1), json.dumps("\1" * (2**20 - 2048 if largest else 10_000))
@@ -296,7 +344,8 @@ def backups(workspace, largest):
 
 def main():
     runner = Runner(__doc__)
-    for check in (payloads, import_of_a_file, what_is_left_out, commands_that_fail_or_are_left_out, emptied_documents, exports, scan_of_another_cairn):
+    for check in (payloads, import_of_a_file, what_is_left_out, commands_that_fail_or_are_left_out, emptied_documents, exports, scan_of_another_cairn,
+                  scan_of_indexes, scan_of_rules):
         runner.check("modules_" + check.__name__, check)
     runner.check("modules_append_only_file", lambda workspace: import_of_commands(workspace, False))
     runner.check("modules_running_server", lambda workspace: import_of_commands(workspace, True))

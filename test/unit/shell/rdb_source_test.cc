@@ -1,7 +1,11 @@
 #include "server/transfer/rdb_source.h"
 
+#include <lz4frame.h>
+#include <zstd.h>
+
 #include <catch2/catch.hpp>
 #include <string>
+#include <utility>
 
 namespace cairn::server::transfer {
 namespace {
@@ -56,6 +60,50 @@ TEST_CASE("the reader of RDB passes over what Cairn cannot hold") {
   CHECK(pieces_of("REDIS0014" + notes + module + array + huge + "\0\1k\1v\xff"s + std::string(8, '\0')) ==
         "(a module's notes on a key) m(data of the module type AAAAAAAAA) a(an array of Redis 8.8) "
         "s(a string of more than 512 MiB) k:1w ");
+}
+
+TEST_CASE("a file with the unfinished keys of arriving slots is refused") {
+  const auto with_task = [](const std::string& task) {
+    return pieces_of("REDIS0004\xfa\20cluster-asm-task"s + static_cast<char>(task.size()) + task + "\0\1k\1v\xff"s);
+  };
+  CHECK(with_task("") == "k:1w ");
+  CHECK(with_task("1:2:3:migrate:send-stream:0-8000") == "k:1w ");
+  CHECK(with_task("1:2:3:import:accumulate-buffer:0-8000").contains("while slots were arriving"));
+  CHECK(with_task("a later form").contains("while slots were arriving"));
+}
+
+// Returns the file with the envelope of Valkey 9.2, in a frame that has a checksum.
+std::string compressed_as_by_valkey(const std::string& file, bool uses_zstd) {
+  std::string frame(2 * file.size() + 100, '\0');
+  if (uses_zstd) {
+    ZSTD_CCtx* context = ZSTD_createCCtx();
+    ZSTD_CCtx_setParameter(context, ZSTD_c_checksumFlag, 1);
+    frame.resize(ZSTD_compress2(context, frame.data(), frame.size(), file.data(), file.size()));
+    ZSTD_freeCCtx(context);
+    return "VCS\1\2\0\1"s + frame;
+  }
+  LZ4F_preferences_t choices{};
+  choices.frameInfo.contentChecksumFlag = LZ4F_contentChecksumEnabled;
+  frame.resize(LZ4F_compressFrame(frame.data(), frame.size(), file.data(), file.size(), &choices));
+  return "VCS\1\1\0\1"s + frame;
+}
+
+TEST_CASE("a file that Valkey has compressed is read, unless it is cut or damaged") {
+  const bool uses_zstd = GENERATE(false, true);
+  const std::string plain =
+      "VALKEY081\0\1l\x80\0\x10\0\0"s + std::string(size_t{1} << 20U, 'x') + "\0\1k\1v\xff"s + std::string(8, '\0');
+  const std::string file = compressed_as_by_valkey(plain, uses_zstd);
+  CHECK(pieces_of(file) == "l:1 k:1w ");
+  PieceLog log;
+  std::string_view rest = file;
+  CHECK(read_rdb([&] { return std::exchange(rest, {}); }, kPieceBytesMax, log).has_value());
+  CHECK(log.text == "l:1 k:1w ");
+  for (const size_t size : {size_t{7}, file.size() / 2, file.size() - 1})
+    CHECK(pieces_of(file.substr(0, size)).ends_with("the compressed file is truncated"));
+  std::string damaged = file;
+  damaged.back() = static_cast<char>(~damaged.back());
+  CHECK(pieces_of(damaged).contains("the compressed file is corrupt"));
+  CHECK(pieces_of("VCS\1\3\0\1"s + plain).contains("compressed it in a way that Cairn does not know"));
 }
 
 }  // namespace
