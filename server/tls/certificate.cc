@@ -39,6 +39,8 @@ Result<void> check_not_truncated(const PemFile& file) {
   if (cut_line || count_occurrences(text, kPemBegin) != count_occurrences(text, kPemEnd))
     return pem_file_error(file, "ends in the middle of a PEM block: it is half-written");
   if (text.contains(kPemBegin)) return {};
+  if (text.starts_with("\xFF\xFE") || text.starts_with("\xFE\xFF"))
+    return pem_file_error(file, "is UTF-16: save it as UTF-8");
   return pem_file_error(file, text.starts_with("\x30\x82") || text.starts_with("\x30\x81")
                                   ? "is not PEM, and may be DER or PKCS#12: convert it with openssl"
                                   : "is not PEM: it has no line -----BEGIN");
@@ -92,6 +94,11 @@ Result<PemFile> read_pem_file(const std::string& path) {
   if (got < 0) return pem_file_error(file, std::string("cannot be read: ") + std::strerror(error));
   if (file.text.size() > kPemBytesMax)
     return pem_file_error(file, "is above 4 MiB, so it is no certificate and no key");
+  // A chain that was joined from files of a Windows editor has a byte order mark in front of each block.
+  constexpr std::string_view kMark = "\xEF\xBB\xBF";
+  if (file.text.contains(kPemBegin)) {
+    for (size_t at = 0; (at = file.text.find(kMark, at)) != std::string::npos;) file.text.erase(at, kMark.size());
+  }
   return file;
 }
 

@@ -1,5 +1,7 @@
 #include "test/support/tls_files.h"
 
+#include <fstream>
+
 #include "config/node_config.h"
 #include "server/runtime/event_loop.h"
 #include "server/tls/certs_folder.h"
@@ -55,6 +57,7 @@ TEST_CASE("a bad set of files is refused with its cause") {
         good.ca},
        "needs a passphrase"},
       {{{"own.crt", "\x30\x82\x01"}, good.key, good.ca}, "may be DER"},
+      {{{"own.crt", "\xFF\xFE-"}, good.key, good.ca}, "is UTF-16"},
       {{damaged, good.key, good.ca}, "own.crt is corrupt in certificate 1"},
       {{foreign.cert, foreign.key, good.ca}, "is from an unknown CA"},
       {authority.node(-9, -2), "has expired on"},
@@ -138,6 +141,9 @@ TEST_CASE("creating certificates keeps existing files and CAs, and refuses inval
   folder.ca_key = place / "second.key";
   REQUIRE(folder.create_ca_and_extend_bundle(1000));
   CHECK(describe_pem_certificates(read_pem_file(folder.dir / "ca.crt").value())->size() == 2);
+  // Files of a Windows editor have been joined to a chain.
+  std::ofstream(place / "joined.crt") << "\xEF\xBB\xBF" << node.text << "\xEF\xBB\xBF" << node.text;
+  CHECK(describe_pem_certificates(read_pem_file(place / "joined.crt").value())->size() == 2);
 }
 
 TEST_CASE("conflicting client ports are refused, and the TLS port is advertised on the client host") {
