@@ -523,7 +523,8 @@ void ClientServer::flush(const std::shared_ptr<Connection>& connection) {
   if (connection->sending) return connection->socket->await_send();  // Its result brings the connection here again.
   if (connection->writing) {                                         // what cannot leave grows
     if (session.output().size() > options_.unauthenticated_output) (void)enforce(connection, router_.now());
-    return;
+    // A pause of the session may have ended. A client that sends everything before it reads would wait forever.
+    return read_on(connection);
   }
   if (session.output().empty()) return after_output(connection);
   send(connection);
@@ -568,7 +569,7 @@ void ClientServer::sent(const std::shared_ptr<Connection>& connection, const Sen
     if (session.output().size() > options_.unauthenticated_output && enforce(connection, router_.now())) return;
     connection->writing = result.sent == Sent::kNoRoom;
     if (result.sent == Sent::kAll) rest(connection);  // there may be room for more, which nobody reports
-    return;
+    return read_on(connection);
   }
   if (connection->rests_for_send) return rest(connection);
   session.on_output_sent();

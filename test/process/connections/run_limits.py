@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """Bounds of client connections: each with its answer, its counter, and everybody else served as before."""
+import contextlib
 import os
 import signal
 import socket
@@ -130,6 +131,23 @@ def hard_output(workspace):
     pings_are_fast(node, "a deaf client")
     expect(ended(deaf), "its connection")
     expect(info(node.client, "stats")["client_output_buffer_limit_disconnections"] == "1", "INFO")
+    healthy(node)
+
+
+def reads_on_behind_blocked_output(workspace):
+    """A client sends everything before it reads. The node stops reading at a paused write, and goes on though its replies cannot leave."""
+    node, value = single_ready(workspace), b"x" * (16 << 20)
+    with Client(node.client, 60) as client, Client(node.client) as operator:
+        expect(client.pipeline([("SET", "large", value), ("CLIENT", "PAUSE", 300_000, "WRITE")]) == [b"OK"] * 2, "the pause")
+        commands = memoryview(encode("GET", "large") + encode("SET", "small", 1) + encode("SET", "a", value) + encode("SET", "b", value))
+        client.socket.settimeout(1)
+        with contextlib.suppress(TimeoutError):
+            while commands:
+                commands = commands[client.socket.send(commands):]
+        expect(len(commands) > 0 and operator("CLIENT", "UNPAUSE") == b"OK", "the node has read all commands")
+        client.socket.settimeout(60)
+        client.socket.sendall(commands)
+        expect([client.read() for _ in range(4)] == [value, b"OK", b"OK", b"OK"], "the replies")
     healthy(node)
 
 
@@ -322,7 +340,7 @@ def reload(workspace):
 def main():
     runner = Runner(__doc__)
     for check in (max_clients, few_descriptors, query_buffer, half_closed, hard_output, deaf_through_another, soft_output,
-                  before_login, idle, keepalive, client_pause, client_kill, http, reload):
+                  reads_on_behind_blocked_output, before_login, idle, keepalive, client_pause, client_kill, http, reload):
         runner.check(check.__name__, check)
     runner.finish()
 
