@@ -94,11 +94,6 @@ Result<PemFile> read_pem_file(const std::string& path) {
   if (got < 0) return pem_file_error(file, std::string("cannot be read: ") + std::strerror(error));
   if (file.text.size() > kPemBytesMax)
     return pem_file_error(file, "is above 4 MiB, so it is no certificate and no key");
-  // A chain that was joined from files of a Windows editor has a byte order mark in front of each block.
-  constexpr std::string_view kMark = "\xEF\xBB\xBF";
-  if (file.text.contains(kPemBegin)) {
-    for (size_t at = 0; (at = file.text.find(kMark, at)) != std::string::npos;) file.text.erase(at, kMark.size());
-  }
   return file;
 }
 
