@@ -91,7 +91,7 @@ size_t EventLoop::poll() {
 }
 
 // Where work rarely comes in time, looking for it only takes the processor from those who would bring it.
-bool EventLoop::spin_pays() { return spin_ > 0 && (spin_hits_ >= kSpinScale / 2 || ++spins_left_out_ % 16 == 0); }
+bool EventLoop::spin_pays() { return spin_ > 0 && (spin_hits_ >= kSpinScale / 2 || spins_left_out_.count()); }
 
 void EventLoop::lap(LoopProfile::Phase phase) {
   const Instant now = clock_.now();

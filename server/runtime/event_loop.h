@@ -11,6 +11,7 @@
 #include "base/clock.h"
 #include "base/executor.h"
 #include "base/metrics.h"
+#include "base/sampler.h"
 #include "server/runtime/loop_profile.h"
 
 namespace cairn::server {
@@ -73,7 +74,7 @@ class EventLoop final : public Executor {
   Duration spin_ = 0;
   static constexpr int kSpinScale = 1 << 12;
   int spin_hits_ = kSpinScale;  // share of the last dozens of spins that found work
-  uint32_t spins_left_out_ = 0;
+  Sampler<16> spins_left_out_;
   std::atomic<bool> stopped_{false};
   Counter turns_;
   LoopProfile profile_;

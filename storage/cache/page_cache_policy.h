@@ -6,6 +6,8 @@
 #include <functional>
 #include <utility>
 
+#include "base/sampler.h"
+
 namespace cairn::storage {
 
 // A lookup that misses the block cache first *probes* the page cache with a non-blocking read. A failed probe costs
@@ -33,7 +35,7 @@ class PageCachePolicy {
   PageCachePolicy(const Options& options, std::function<uint64_t()> data_bytes)
       : options_(options), data_bytes_(std::move(data_bytes)) {}
 
-  bool takes_probe() { return !samples_ || ++lookups_ % kSampleEvery == 0; }
+  bool takes_probe() { return !samples_ || lookups_.count(); }
   bool reads_directly() const { return direct_; }
 
   void note_probe(bool hit) {
@@ -58,7 +60,8 @@ class PageCachePolicy {
   const Options options_;
   const std::function<uint64_t()> data_bytes_;
   double hit_share_ = 1;
-  uint32_t lookups_ = 0, useless_probes_ = 0;
+  Sampler<kSampleEvery> lookups_;
+  uint32_t useless_probes_ = 0;
   uint64_t offered_bytes_ = 0;  // The bytes read through the page cache while it hardly ever hit.
   // Direct I/O starts when offered_bytes_ reaches this. It stays unlimited if direct I/O is unavailable.
   uint64_t trial_bytes_ = UINT64_MAX;

@@ -19,10 +19,10 @@ void RankSurvey::add_landmarks_from_sample(std::span<const Victim> sample, uint6
   while (!landmarks_.empty() && landmarks_.front().position + rows_per_full_pass <= position_) landmarks_.pop_front();
   if (landmarks_.size() < kLandmarksMax / 8) stride_ = landmarks_.empty() ? 1 : std::max<uint64_t>(stride_ / 2, 1);
   for (const Victim& key : sample) {
-    if (++keys_ % stride_ != 0) continue;
+    if (random_.below(stride_) != 0) continue;
     landmarks_.push_back({key.rank, key.range, key.use_hash, position_});
     if (landmarks_.size() < kLandmarksMax) continue;
-    for (size_t kept = 0; kept < kLandmarksMax / 2; ++kept) landmarks_[kept] = landmarks_[2 * kept + 1];
+    for (size_t kept = 0; kept < kLandmarksMax / 2; ++kept) landmarks_[kept] = landmarks_[2 * kept + random_.below(2)];
     landmarks_.resize(kLandmarksMax / 2);
     stride_ *= 2;
   }

@@ -9,6 +9,7 @@
 #include <span>
 #include <vector>
 
+#include "base/random.h"
 #include "server/cluster/wire/range_sizes.h"
 #include "server/coordination/cache/size_balance.h"
 #include "server/coordination/cache/victim_sample.h"
@@ -19,7 +20,7 @@ namespace cairn::server {
 // qualify by the time that it reaches them.
 inline constexpr double kEvictableFraction = 1.0 / 6;
 
-// Keeps a few hundred landmarks: evenly spaced keys from the last pass of the scan that were not chosen as victims.
+// Keeps a few hundred landmarks: random keys from the last pass of the scan that were not chosen as victims.
 class RankSurvey {
  public:
   static constexpr size_t kLandmarksMax = 512, kQuantiles = 32;
@@ -50,7 +51,10 @@ class RankSurvey {
 
   std::deque<Landmark> landmarks_;  // The oldest comes first.
   uint64_t position_ = 0;
-  uint64_t keys_ = 0, stride_ = 1;  // Of all keys in the samples, every `stride_`th becomes a landmark.
+  // One in `stride_` keys becomes a landmark. Equal distances would fall in step with the names in an ordered keyspace,
+  // where hot and cold keys may alternate.
+  uint64_t stride_ = 1;
+  SeededRandom random_{1};
 };
 
 // Finds the worst kEvictableFraction of the keys of all nodes, and returns what part of each side's keys that is.

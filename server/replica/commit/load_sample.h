@@ -9,6 +9,7 @@
 #include <string_view>
 #include <vector>
 
+#include "base/sampler.h"
 #include "server/replica/commit/origin_counts.h"
 #include "sharding/range_descriptor.h"
 
@@ -18,13 +19,14 @@ class LoadSample {
  public:
   // Counts a command. True: it is taken as a sample, and in an ordered keyspace the caller then calls note_key().
   bool count(uint16_t slot) {
-    if (++commands_ % kEvery != 0) return false;
-    slots_.at(commands_ / kEvery % kKept) = slot;
+    ++commands_;
+    if (!sampler_.count()) return false;
+    slots_.at(place_of_sample()) = slot;
     return true;
   }
   void note_key(std::string_view key) {
     keys_.resize(kKept);
-    keys_[commands_ / kEvery % kKept] = key.substr(0, kKeyBytes);
+    keys_[place_of_sample()] = key.substr(0, kKeyBytes);
   }
   void count_write() { ++writes_; }  // Notes that the command just counted is a write.
   OriginCounts& origins() { return origins_; }
@@ -84,6 +86,7 @@ class LoadSample {
   static constexpr size_t kPrefixBytes = 64;  // The longest result of crossing_prefix().
 
  private:
+  size_t place_of_sample() const { return (commands_ - 1) / kEvery % kKept; }
   void note_crossing_key(std::string_view key) {
     if (key.empty()) return;
     if (crossing_keys_.size() < kCrossingKept) crossing_keys_.emplace_back();
@@ -103,9 +106,9 @@ class LoadSample {
     return best == 0 ? Place() : sorted[best];
   }
 
-  // Every 61st command is a sample. A prime does not fall in step with the pattern of a pipeline.
-  static constexpr uint64_t kEvery = 61;
+  static constexpr uint32_t kEvery = 61;
   static constexpr size_t kKept = 64, kSmallestShare = 5, kKeyBytes = 256, kCrossingKept = 32;
+  Sampler<kEvery> sampler_;
   uint64_t commands_ = 0;  // Transactions across ranges are not counted here.
   uint64_t transactions_ = 0, writes_ = 0, crossing_ = 0, too_large_ = 0, crossing_samples_ = 0;
   std::array<uint16_t, kKept> slots_{};

@@ -54,7 +54,6 @@ uint64_t lowest_count_above_chance(std::span<const SampledKey> keys) {
 
 // A sample is its time, its place, the weight of its keys, their number and the keys.
 void KeySample::record(const CommandSpec& spec, Argv argv, KeyPlace place, Instant now) {
-  countdown_ = kEvery;
   put_u64(newer_, now);
   put_u32(newer_, place.keyspace.value);
   put_u8(newer_, place.database);
@@ -65,7 +64,7 @@ void KeySample::record(const CommandSpec& spec, Argv argv, KeyPlace place, Insta
   std::ranges::sort(keys_);
   keys_.erase(std::ranges::unique(keys_).begin(), keys_.end());  // A transaction may name a key several times.
   const size_t stride = std::max<size_t>((keys_.size() + kKeysOfCommandMax - 1) / kKeysOfCommandMax, 1);
-  const size_t first = stride > 1 ? wide_commands_++ % stride : 0;
+  const size_t first = stride > 1 ? sampler_.random_below(static_cast<uint32_t>(stride)) : 0;
   put_varint(newer_, stride);
   put_varint(newer_, (keys_.size() - first + stride - 1) / stride);
   for (size_t i = first; i < keys_.size(); i += stride) put_bytes(newer_, keys_[i]);

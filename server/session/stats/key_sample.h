@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "base/key_place.h"
+#include "base/sampler.h"
 #include "server/call/peers.h"
 #include "server/commands/command.h"
 
@@ -17,7 +18,6 @@ namespace cairn::server {
 class KeySample {
  public:
   static constexpr Duration kWindow = 10 * kSecond;
-  // A prime does not fall in step with the pattern of a pipeline.
   static constexpr uint32_t kEvery = 61;
   static constexpr size_t kKeyBytesMax = 1024;  // A longer key is left out.
   // Of a command with more keys, the sample has every n-th one, with the weight n. Otherwise a few wide commands would
@@ -25,7 +25,7 @@ class KeySample {
   static constexpr size_t kKeysOfCommandMax = 8;
 
   // Counts a command. True: it is taken as a sample, and the caller then calls record().
-  bool count() { return --countdown_ == 0; }
+  bool count() { return sampler_.count(); }
   void record(const CommandSpec& spec, Argv argv, KeyPlace place, Instant now);
 
   // Encodes the most frequent keys of the last kWindow, for merge_reports() on any node. A very busy node keeps fewer
@@ -36,8 +36,7 @@ class KeySample {
   static BusyKeys merge_reports(std::span<const std::string> reports);
 
  private:
-  uint32_t countdown_ = kEvery;
-  uint32_t wide_commands_ = 0;          // It chooses which keys of the next wide command are taken.
+  Sampler<kEvery> sampler_;
   std::vector<std::string_view> keys_;  // Scratch memory of record().
   // The encoded samples. When `newer_` is full it replaces `older_`, so recording soon needs no allocation.
   std::string older_, newer_;

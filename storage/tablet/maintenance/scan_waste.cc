@@ -5,13 +5,12 @@
 namespace cairn::storage {
 namespace {
 constexpr uint64_t kPassedLook = 1U << 14;  // A compaction is considered after this many skipped rows.
-constexpr uint64_t kScansPerSample = 16;    // One in this many scans counts the sorted runs that it searches.
 constexpr uint64_t kRowsPerRun = 2;         // Searching one run costs as much as skipping this many rows.
 }  // namespace
 
 // A sample of the scans also charges the cost of searching several runs.
 bool ScanWaste::scanned(const Version& version, std::string_view from, uint64_t skipped_rows) {
-  if (++scans_ % kScansPerSample == 0) {
+  if (scans_.count()) {
     const auto has_key = [&](const Run& run) { return table_for(run, from).table != nullptr; };
     const auto runs = static_cast<uint64_t>(std::ranges::count_if(version.runs_of(Family::kPlain), has_key));
     skipped_rows += runs < 2 ? 0 : (runs - 1) * kScansPerSample * kRowsPerRun;

@@ -6,6 +6,7 @@
 #include <string_view>
 #include <vector>
 
+#include "base/sampler.h"
 #include "storage/version/version.h"
 
 namespace cairn::storage {
@@ -23,9 +24,11 @@ class ScanWaste {
   void keep_only(const Version& version);
 
  private:
+  static constexpr uint32_t kScansPerSample = 16;  // One in this many scans counts the sorted runs that it searches.
+
   std::map<uint64_t, uint64_t> by_table_;
   uint64_t unseen_ = 0;  // The rows skipped since a compaction was last considered.
-  uint64_t scans_ = 0;
+  Sampler<kScansPerSample> scans_;
 };
 
 }  // namespace cairn::storage

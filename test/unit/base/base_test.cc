@@ -1,5 +1,6 @@
 #include <catch2/catch.hpp>
 #include <string>
+#include <vector>
 
 #include "base/append.h"
 #include "base/bytes.h"
@@ -7,8 +8,24 @@
 #include "base/codec.h"
 #include "base/random.h"
 #include "base/result.h"
+#include "base/sampler.h"
 
 using namespace cairn;
+
+TEST_CASE("a sampler takes an exact share of the events, and each event of a repeated batch equally often") {
+  constexpr uint32_t kEvery = 16, kSamplesOfEach = 1000;
+  const uint32_t batch = GENERATE(2U, 15U, 16U, 32U, 96U);
+  Sampler<kEvery> sampler;
+  std::vector<uint32_t> samples(batch);
+  uint32_t all = 0;
+  for (uint32_t event = 0; event < batch * kEvery * kSamplesOfEach; ++event) {
+    if (!sampler.count()) continue;
+    ++samples[event % batch];
+    ++all;
+  }
+  CHECK(all == batch * kSamplesOfEach);
+  for (const uint32_t count : samples) CHECK(count == Approx(kSamplesOfEach).epsilon(0.15));
+}
 
 TEST_CASE("crc32c matches the vectors of RFC 3720 B.4") {
   CHECK(crc32c(std::string(32, '\0')) == 0x8A9136AAu);

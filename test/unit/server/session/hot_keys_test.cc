@@ -54,6 +54,19 @@ TEST_CASE_METHOD(SampledClients, "wide commands neither hide a hot key nor make 
   CHECK(busy.keys.front().commands_per_second == Approx(is_in_wide_commands ? 5'000 : 250).epsilon(0.4));
 }
 
+TEST_CASE_METHOD(SampledClients, "the rate of a key does not depend on the length of a repeated batch") {
+  const uint32_t batch = 2 * server::KeySample::kEvery, hot_place = GENERATE(0U, 1U);
+  for (uint32_t i = 0; i < 100'000; ++i, now += kSecond / 10'000)
+    send({"GET", i % 2 == hot_place && i % batch != batch - 1 && i % batch != batch / 2 - 1
+                     ? "hot"
+                     : std::to_string(i % batch)});
+  const server::BusyKeys busy = busiest();
+  REQUIRE(busy.keys.size() >= 2);
+  CHECK(busy.keys[0].name == "hot");
+  CHECK(busy.keys[0].commands_per_second == Approx(5'000).epsilon(0.1));
+  CHECK(busy.keys[1].commands_per_second < 3 * 10'000.0 / batch);
+}
+
 TEST_CASE_METHOD(SampledClients, "each key of a sampled command counts once, unless it is too long") {
   const std::string too_long(server::KeySample::kKeyBytesMax + 1, 'k');
   for (int i = 0; i < 1000; ++i) send({"MGET", "a", too_long, "", "a"});

@@ -327,6 +327,12 @@ TEST_CASE("an undone split is not tried again while the cross-range load stays t
   CHECK_FALSE(run(settings.settle_time + 10 * kSecond, 1, 4000, 10));
 }
 
+TEST_CASE("a sample finds the middle of a repeated batch that is as long as its distance", "[traffic]") {
+  LoadSample sample;
+  for (int i = 0; i < 61 * 100; ++i) (void)sample.count(static_cast<uint16_t>(i % 61 * 100));
+  CHECK(sample.middle(0, 16383) == Approx(3000).margin(1200));
+}
+
 TEST_CASE("a sample names the prefix that most crossing commands share", "[traffic]") {
   LoadSample sample;
   CHECK(sample.crossing_prefix().empty());
