@@ -75,6 +75,7 @@ tests:
       - {expr: 'count(ALERTS{alertstate="firing"})', eval_time: 38m, exp_samples: []}
   - interval: 1m
     input_series:
+      - {series: 'up{job="cairn",instance="c"}', values: '1x50'}
       - {series: 'cairn_cluster_ranges{instance="c",state="at_risk"}', values: '16x50'}
       - {series: 'cairn_nodes{instance="c",state="reachable"}', values: '2x50'}
       - {series: 'cairn_nodes{instance="c",state="unreachable"}', values: '1x50'}
@@ -118,3 +119,19 @@ tests:
           - {labels: '{alertname="CairnBackupIncomplete"}', value: 1}
           - {labels: '{alertname="CairnBackupRetentionFails"}', value: 1}
           - {labels: '{alertname="CairnCertificateExpires"}', value: 1}
+  # All pods of one cluster vanish, and then those of the other. In a third one, a pod is replaced.
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="cairn",namespace="shop",instance="a"}', values: '1x2 stale'}
+      - {series: 'up{job="cairn",namespace="mail",instance="b"}', values: '1x12 stale'}
+      - {series: 'up{job="cairn",namespace="blog",instance="c"}', values: '1x2 stale'}
+      - {series: 'up{job="cairn",namespace="blog",instance="d"}', values: '_x5 1x30'}
+    promql_expr_test:
+      - {expr: 'count by (namespace) (ALERTS{alertstate="firing"})', eval_time: 10m, exp_samples: [{labels: '{namespace="shop"}', value: 1}]}
+      - {expr: 'count(ALERTS{alertstate="firing"})', eval_time: 20m, exp_samples: [{labels: '{}', value: 2}]}
+  # Prometheus has never seen a node.
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="other"}', values: '1x10'}
+    promql_expr_test:
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 6m, exp_samples: [{labels: '{alertname="CairnNoNodes"}', value: 1}]}

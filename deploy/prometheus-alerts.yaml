@@ -8,6 +8,17 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not answer"
           action: "Start it again, or look at its log. The others carry on as long as a majority of each range's replicas is up."
+      # A pod that is deleted or cannot be scheduled is no target, so its `up` ends instead of becoming 0. The first part
+      # notices one cluster among several.
+      - alert: CairnNoNodes
+        expr: >-
+          (group by (job, namespace) (max_over_time(up{job="cairn"}[1d])) unless on (job, namespace) up{job="cairn"})
+          or on (job) absent(up{job="cairn"})
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "Prometheus finds no node of Cairn{{ with $labels.namespace }} in {{ . }}{{ end }}"
+          action: "See whether the pods exist and can be scheduled. If they run, check the scrape configuration."
       - alert: CairnNodeNotReady
         expr: cairn_node_ready == 0
         for: 2m
