@@ -74,10 +74,16 @@ bool is_refused_by_lock(const BucketReply& reply) {
       reply, {"RetentionPolicyNotMet", "ObjectUnderActiveHold", "ObjectLockedByBucketPolicy", "ObjectLocked"});
 }
 
+// A gateway answers like this when it no longer waits for the client or for the server behind it. Its page has no error
+// code of S3. Google Cloud Storage also uses 408 and 499.
+bool has_given_up_waiting(const BucketReply& reply) {
+  return reply.status == 408 || reply.status == 499 || reply.status == 502 || reply.status == 504;
+}
+
 bool is_transient_failure(const BucketReply& reply) {
   if (is_refused_by_lock(reply)) return false;
   return (reply.status >= 500 && reply.status != kNotImplemented) || reply.status == 429 || reply.status == 409 ||
-         has_error_code(reply, {"RequestTimeout"});
+         has_given_up_waiting(reply) || has_error_code(reply, {"RequestTimeout", "IncompleteBody"});
 }
 
 bool may_reject_credentials(const BucketReply& reply) {
@@ -158,9 +164,8 @@ class BucketObjects final : public ObjectStore {
       std::string_view xml = reply.body;
       while (const auto item = consume_xml_element(xml, "Contents")) {
         const std::string key = xml_element_text(*item, "Key");
-        // Skip objects whose names Cairn cannot have created.
         const std::string name = key.starts_with(prefix) ? key.substr(prefix.size()) : "";
-        if (name.empty() || percent_encode(name) != name) continue;
+        if (name.empty() || !is_cairn_object_name(name)) continue;
         found[name] = parse_listed_object(*item);
       }
       const std::string more = xml_element_text(reply.body, "IsTruncated"),
@@ -313,9 +318,7 @@ class BucketObjects final : public ObjectStore {
                           .target = address.path + (question.query.empty() ? "" : "?") + question.query,
                           .headers = signed_headers(question, address, of_body, login),
                           .body = question.body});
-    // A gateway answers with 502 or 504 when it has given up waiting for the server behind it.
-    if (question.method == "DELETE" && (!reply || reply->status == 502 || reply->status == 504))
-      has_unanswered_removal_ = true;
+    if (question.method == "DELETE" && (!reply || has_given_up_waiting(*reply))) has_unanswered_removal_ = true;
     if (reply && reply->status / 100 == 2) was_accepted_ = true;
     return reply;
   }

@@ -106,7 +106,7 @@ Result<std::vector<std::string>> find_unneeded_objects(const Store& store, const
   CAIRN_TRY(const Listing present, store.objects().list(folder));
   std::vector<std::string> garbage;
   for (const auto& [name, size] : present) {
-    if (!is_cairn_object_name(name) || needed.contains(name)) continue;
+    if (needed.contains(name)) continue;
     garbage.push_back(name);
     bytes += size != kArchivedObject ? size : 0;
   }

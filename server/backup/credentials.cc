@@ -19,11 +19,38 @@ std::string_view take_credentials_line(std::string_view& text) {
   return line;
 }
 
-// A comment begins with # or ; at the start of a line, or behind a blank or a heading.
+// Returns the position behind the closing quote if the line has a quoted value, and otherwise 0.
+size_t end_of_quoted_value(std::string_view line) {
+  const size_t delimiter = line.find_first_of("=:#;[");
+  if (delimiter == std::string_view::npos || (line[delimiter] != '=' && line[delimiter] != ':')) return 0;
+  const size_t open = line.find_first_not_of(" \t", delimiter + 1);
+  if (open == std::string_view::npos || (line[open] != '"' && line[open] != '\'')) return 0;
+  const size_t close = line.find(line[open], open + 1);
+  return close == std::string_view::npos ? 0 : close + 1;
+}
+
+// People quote values as in a shell or in YAML. Kept as a part of the secret, the quotes would only give a wrong
+// signature, which does not show the cause.
+std::string_view without_quotes(std::string_view text) {
+  const bool is_quoted =
+      text.size() >= 2 && text.front() == text.back() && (text.front() == '"' || text.front() == '\'');
+  return is_quoted ? text.substr(1, text.size() - 2) : text;
+}
+
+// ~/.aws/config writes [profile NAME]. If that were not understood, the store would get the keys of [default].
+std::string_view section_name(std::string_view heading) {
+  constexpr std::string_view kProfile = "profile ";
+  heading = trimmed(heading.substr(1, heading.size() - 2));
+  return without_quotes(heading.starts_with(kProfile) ? trimmed(heading.substr(kProfile.size())) : heading);
+}
+
+// A comment begins with # or ; at the start of a line, or behind a blank, a heading or a quoted value.
 std::string_view without_comment(std::string_view line) {
-  for (size_t at = line.find_first_of("#;"); at != std::string_view::npos; at = line.find_first_of("#;", at + 1)) {
+  const size_t start = end_of_quoted_value(line);
+  for (size_t at = line.find_first_of("#;", start); at != std::string_view::npos;
+       at = line.find_first_of("#;", at + 1)) {
     const bool ends_heading = at > 0 && line.starts_with('[') && line[at - 1] == ']';
-    if (at == 0 || line[at - 1] == ' ' || line[at - 1] == '\t' || ends_heading) return trimmed(line.substr(0, at));
+    if (at == start || line[at - 1] == ' ' || line[at - 1] == '\t' || ends_heading) return trimmed(line.substr(0, at));
   }
   return line;
 }
@@ -47,13 +74,13 @@ Result<BucketLogin> parse_bucket_login(std::string_view store, std::string_view 
     if (line.empty()) continue;
     const size_t delimiter = line.find_first_of("=:");
     if (line.starts_with('[') && line.ends_with(']')) {
-      section = trimmed(line.substr(1, line.size() - 2));
+      section = section_name(line);
       sections.try_emplace(section);
     } else if (line.starts_with('[') || delimiter == std::string_view::npos) {
       return mistake(fmt::format("line {} is no [heading], no name = value and no comment", number));
     } else {
       set_login_field(sections[section], ascii_lower(trimmed(line.substr(0, delimiter))),
-                      trimmed(line.substr(delimiter + 1)));
+                      without_quotes(trimmed(line.substr(delimiter + 1))));
     }
   }
   const bool has_own = sections.contains(store);

@@ -7,6 +7,7 @@
 #include <set>
 
 #include "base/fields.h"
+#include "server/backup/object_store.h"
 
 namespace cairn::server::backup {
 namespace {
@@ -157,10 +158,6 @@ Result<void> Manifest::check_chunks_present(const Store& store) const {
     }
   }
   return {};
-}
-
-bool is_cairn_object_name(std::string_view name) {
-  return name.find_first_not_of("0123456789abcdef-") == std::string_view::npos;
 }
 
 bool is_backup_id(std::string_view text) {

@@ -33,7 +33,5 @@ struct Manifest {
 
 bool is_backup_id(std::string_view text);
 bool is_older_backup(std::string_view id, std::string_view other_id);
-// Whether Cairn may have made an object of this name. Cairn leaves all other objects in a store's folders alone.
-bool is_cairn_object_name(std::string_view name);
 
 }  // namespace cairn::server::backup

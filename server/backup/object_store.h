@@ -29,6 +29,10 @@ inline constexpr size_t kObjectBytesMax = size_t{256} << 20;
 inline constexpr uint64_t kArchivedObject = UINT64_MAX;
 inline constexpr size_t kReadsAtOnce = 16;
 
+// Whether Cairn may have made an object of this name in a folder. Listings leave out all others, such as the `@eaDir`
+// of a NAS or the `.nfs` files of a client, so that nothing reads, counts or removes them.
+bool is_cairn_object_name(std::string_view name);
+
 // The names in a folder, each with the size of its object.
 using Listing = std::map<std::string, uint64_t, std::less<>>;
 

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from harness import s3_mock
 from harness.backup_place import SECRET, Place, credentials, expect_equal, strings
-from harness.cluster import Skipped, expect
+from harness.cluster import BINARY, Cluster, Skipped, expect, need_root
 from harness.command_line import cairnd
 from harness.runner import Runner
 
@@ -252,6 +252,8 @@ def files_of_credentials(workspace):
     for text, says in (("[main]\n" + own + "[far]  # the second provider\n" + other, opens), ("[default]\n" + other + "[main];ours [1]\n" + own, opens),
                        ("\ufeff[main]\r\n" + own.replace("\n", " # note\r\n") + "; region = elsewhere\r\n[default]\r\n" + other, opens),
                        ("[default]\r" + other.replace("\n", "\r") + "[ main ]\r" + own.replace(" = ", ": ").replace("aws_", "AWS_"), opens),
+                       ("[default]\n" + other + "[profile main]\n" + own.replace(" = ", ' = "').replace("\n", '"# note\n'), opens),
+                       ("['main']\n" + own.replace(" = ", "='").replace("\n", "'\r\n") + 'note = "a # b" ; c\n', opens),
                        ("[main]\n" + own + "[far\n" + other, "line 5 is no"), ("[main]\n" + own + "far]\n" + other, "line 5 is no"),
                        ("[default]\n" + other + "[main]\nrole_arn = x\n", "under [main]"), (("[main]\n" + own).encode("utf-16"), "UTF-16")):
         file.write_bytes(text if isinstance(text, bytes) else text.encode())
@@ -273,10 +275,70 @@ def no_conditional_writes(workspace):
     expect_restores(site, "copy")
 
 
+def gateway_gives_up(workspace):
+    """A backup outlasts the answers of a gateway that has given up waiting, which have no error code of S3."""
+    site, bucket = site_with_bucket(workspace)
+    statuses = [408, 499, 504]
+    bucket.fault = lambda method, target: statuses.pop() if statuses and method == "PUT" and "/chunks/" in target else None
+    site.run("backup create")
+    expect(not statuses, "no request has met %s" % statuses)
+    expect_restores(site, "copy")
+
+
+def foreign_names(workspace):
+    """What other programs put into the folders of a store is neither read nor removed, even before the first backup."""
+    store, foreign = Path(workspace.sub("store")), []
+    for folder in "", "backups", "chunks", "condemned", "damaged", "drafts", "labels", "parts":
+        for name in "@eaDir", "2026":
+            (store / folder / name).mkdir(parents=True)
+        (store / folder / "Thumbs.db").write_text("x")
+        (store / folder / "loop").symlink_to("loop")
+        foreign += [store / folder / name for name in ("@eaDir", "2026", "Thumbs.db")]
+    for path in foreign:
+        os.utime(path, (1, 1))
+    site = Place(workspace, "site", "main=%s" % store)
+    site.send(strings(100))
+    for _ in range(2):
+        site.run("backup create")
+    site.run("backup delete %s --yes" % site.ids()[1])
+    expect_restores(site, "copy")
+    expect(len(site.ids()) == 1 and all(path.exists() for path in foreign), "a foreign name is listed or removed")
+
+
+def different_user_ids(workspace):
+    """Nodes with different user ids and the umask of the service share a directory of their group, and are told if they cannot."""
+    need_root("other user ids")
+    group, stores = 60000, {"inherits": 0o2770, "plain": 0o770, "open": 0o757}
+    for name, mode in stores.items():
+        os.chown(workspace.sub(name), 0, group + (name == "open"))
+        os.chmod(workspace.sub(name), mode)
+    os.chmod(workspace.path, 0o755)
+    binary = shutil.copy(BINARY, workspace.path)  # The build directory may be closed to other users.
+    settings = {"cluster.ranges": 3, "backup.stores": " ".join("%s=%s" % (name, workspace.sub(name)) for name in stores)}
+    cluster = Cluster(workspace.path, 3, settings, binary)
+    for node in cluster.nodes:
+        user = group + 1 + node.number
+        os.chown(node.directory, user, user)
+        node.start(["sh", "-c", 'umask 077; exec "$@"', "-", "setpriv", "--reuid=%d" % user, "--regid=%d" % user, "--groups=%d" % group])
+    cluster.wait_ready()
+    with cluster.nodes[0].client_connection(60) as client:
+        client.pipeline(strings(100))
+    address = "--address=127.0.0.1:%d" % cluster.nodes[0].admin
+    for name in "inherits", "plain":
+        for _ in range(2):
+            cairnd("backup", "create", "--store", name, address)
+        cairnd("backup", "verify", "--from", workspace.sub(name), "--deep", says="100 keys")
+        found = [path.stat() for path in Path(workspace.sub(name)).rglob("*")]
+        expect(len({one.st_uid for one in found}) > 1, "only one node has written")
+        expect(all(one.st_gid == group and one.st_mode & 0o47 == 0o40 for one in found), "the group lacks rights, or others have some")
+    cairnd("backup", "create", "--store", "open", address, code=1, says="the same user id, or a common group")
+
+
 def main():
     runner = Runner(__doc__)
     for check in (archived_chunks, many_backups, lost_objects, plain_store_without_label, unmounted_share, late_removal, virtual_host, botocore_agrees,
-                  files_of_credentials, no_conditional_writes, lifecycle_rule, cleaned_directory, backups_carry_the_label):
+                  files_of_credentials, no_conditional_writes, lifecycle_rule, cleaned_directory, backups_carry_the_label, gateway_gives_up, foreign_names,
+                  different_user_ids):
         runner.check("stores_" + check.__name__, check)
     runner.finish()
 
