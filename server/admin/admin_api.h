@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "base/executor.h"
+#include "base/memory_budget.h"
 #include "server/admin/admin_forwarder.h"
 #include "server/admin/admin_logins.h"
 #include "server/admin/admin_sessions.h"
@@ -57,6 +58,7 @@ struct AdminSources {
   Executor* range_executor = nullptr;                                // runs what looks at `node`
   Executor* admin_executor = nullptr;                                // runs AdminApi::handle()
   BackgroundExecutor* background = nullptr;                          // decodes and encodes large bodies
+  MemoryBudget* memory = nullptr;
   CommandStats* stats = nullptr;
   const config::NodeConfig* config = nullptr;  // read on the range loop
   LiveSources live = {};

@@ -221,6 +221,7 @@ class Daemon {
       CAIRN_TRY_VOID(credentials_.start(config_));
       credentials_.report_to(node_.admin());
       CAIRN_TRY_VOID(listener_.listen(config_.peer_listen));
+      http_.accept_uploads(node_.memory_budget());
       CAIRN_TRY_VOID(http_.listen(config_.admin_listen));
       if (config_.has_tls_port())
         CAIRN_TRY_VOID(clients_.listen_for_tls(config_.client_tls_listen, credentials_.tls(), log_line));
@@ -460,6 +461,7 @@ class Daemon {
     s.range_executor = &loop_;
     s.admin_executor = &admin_loop_;
     s.background = &long_commands_;
+    s.memory = &node_.memory_budget();
     s.stats = &stats_;
     s.config = &config_;
     s.live.change_config = [this](const ConfigRequest& request, const ConfigDone& done) {

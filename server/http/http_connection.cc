@@ -20,6 +20,11 @@ namespace {
 constexpr auto kRequestLimit = std::chrono::seconds(5);
 constexpr auto kIdleLimit = std::chrono::seconds(60);
 constexpr auto kReplyLimit = std::chrono::seconds(30);
+// These lie above the timeouts of the senders: 30 s in Prometheus and a minute in vmagent, for the whole request.
+constexpr Duration kUploadSilenceMax = 30 * kSecond, kUploadTimeMax = 300 * kSecond;
+constexpr size_t kPlacesOfUploadsMax = 64;  // Prometheus has up to 50 shards.
+constexpr size_t kReadBytes = size_t{64} << 10;
+
 unsigned status_of(beast::error_code error) {
   if (error == http::error::header_limit) return 431;
   if (error == http::error::body_limit) return 413;
@@ -40,13 +45,14 @@ bool comes_from_loopback(const tcp::socket& socket) {
 HttpConnection::HttpConnection(tcp::socket socket, std::shared_ptr<HttpServer::Impl> server)
     : stream_(beast::tcp_stream(std::move(socket))),
       server_(std::move(server)),
-      buffer_(kHttpHeaderBytesMax + 64 * 1024) {
+      buffer_(kHttpHeaderBytesMax + kReadBytes) {
   ++server_->connections;
   server_->metrics.open.set(server_->connections);
 }
 
 HttpConnection::~HttpConnection() {
   leave_waiting();
+  end_upload();
   give_up_place();
 }
 
@@ -142,7 +148,15 @@ void HttpConnection::read_request() {
 }
 
 void HttpConnection::read_body() {
+  if (server_->uploads && is_upload(parser_->get())) {
+    begin_upload();
+  } else if (parser_->content_length().value_or(0) > kHttpBodyBytesMax) {
+    return void(failed(http::error::body_limit));
+  } else {
+    parser_->body_limit(kHttpBodyBytesMax);
+  }
   const auto rest = [self = shared_from_this()] {
+    if (self->upload_) return self->read_next_part_of_upload();
     http::async_read(self->stream_, self->buffer_, *self->parser_, [self](beast::error_code error, size_t) {
       if (!self->failed(error)) self->run();
     });
@@ -154,6 +168,46 @@ void HttpConnection::read_body() {
                     [self = shared_from_this(), rest](beast::error_code error, size_t) {
                       if (!self->failed(error)) rest();
                     });
+}
+
+// Without a place of its own an upload goes on, but may be evicted. So stalled uploads cannot lock out a sender.
+void HttpConnection::begin_upload() {
+  upload_ = {.deadline = RealClock().now() + kUploadTimeMax,
+             .has_own_place = counted_ && server_->places_of_uploads < kPlacesOfUploadsMax};
+  buffer_.reserve(kReadBytes);  // Beast reads only as much at once as the buffer has room for.
+  if (!upload_->has_own_place) return;
+  leave_waiting();
+  ++server_->places_of_uploads;
+  server_->place_free();
+}
+
+void HttpConnection::read_next_part_of_upload() {
+  if (!counted_) return close();
+  const uint64_t bytes = parser_->get().body().size();
+  if (!server_->uploads->try_grow(upload_->bytes, bytes - upload_->bytes)) {
+    keep_alive_ = false;
+    AdminReply reply =
+        Problem{.status = 503, .detail = "the node has no memory for more remote writes at once"}.reply();
+    reply.headers.emplace_back("Retry-After", "1");
+    return write(std::move(reply));
+  }
+  upload_->bytes = bytes;
+  if (parser_->is_done()) return run();
+  if (!upload_->has_own_place) wait_for_peer();  // Connections that have been silent for longer are evicted first.
+  const Instant now = RealClock().now();
+  if (now >= upload_->deadline) return void(failed(beast::error::timeout));
+  stream_.next().expires_after(std::chrono::milliseconds(kUploadSilenceMax / kMillisecond));
+  http::async_read_some(stream_, buffer_, *parser_, [self = shared_from_this()](beast::error_code error, size_t) {
+    if (!self->failed(error)) self->read_next_part_of_upload();
+  });
+}
+
+void HttpConnection::end_upload() {
+  if (!upload_) return;
+  server_->uploads->release(upload_->bytes);
+  if (upload_->has_own_place) --server_->places_of_uploads;
+  upload_.reset();
+  parser_.reset();  // It may have a part of the body.
 }
 
 bool HttpConnection::failed(beast::error_code error) {
@@ -172,8 +226,8 @@ bool HttpConnection::failed(beast::error_code error) {
   keep_alive_ = false;
   const unsigned status = status_of(error);
   const char* detail = status == 431   ? "the header is above 16 KiB"
-                       : status == 413 ? "the body is above 1 MiB"
-                       : status == 408 ? "the request took longer than 5 s"
+                       : status == 413 ? "the body is above 1 MiB, or 15 MiB for a remote write"
+                       : status == 408 ? "the request took longer than 5 s, or 5 minutes for a remote write"
                                        : "this is not an HTTP request";
   // The stream's own timer has closed the socket after a timeout; then this fails at once.
   write(Problem{.status = status, .detail = detail}.reply());
@@ -182,7 +236,7 @@ bool HttpConnection::failed(beast::error_code error) {
 
 void HttpConnection::run() {
   leave_waiting();
-  const auto& request = parser_->get();
+  auto& request = parser_->get();
   keep_alive_ = request.keep_alive();
   head_ = request.method() == http::verb::head;
   version_ = request.version();
@@ -231,6 +285,7 @@ void HttpConnection::run() {
 }
 
 void HttpConnection::write(AdminReply reply) {
+  end_upload();
   response_ = {};
   response_.version(version_);
   response_.result(reply.status);

@@ -9,6 +9,7 @@
 
 #include "server/http/http_request.h"
 #include "server/http/http_server.h"
+#include "server/http/upload_allowance.h"
 #include "server/net/refusals.h"
 #include "server/net/tls/tls_layer.h"
 #include "server/runtime/event_loop.h"
@@ -27,6 +28,8 @@ struct HttpServer::Impl : std::enable_shared_from_this<HttpServer::Impl> {
   Refusals refusals;
   HttpMetrics metrics;
   size_t connections = 0;
+  size_t places_of_uploads = 0;  // So many of `connections` do not count against their limit.
+  std::optional<UploadAllowance> uploads;
   std::list<HttpConnection*> waiting;                    // those that we wait for; for longest first
   std::optional<boost::asio::ip::tcp::socket> newcomer;  // waits for a place; no other is accepted before it
   bool closed = false;
@@ -57,10 +60,20 @@ class HttpConnection : public std::enable_shared_from_this<HttpConnection> {
   void read();
   void read_request();
   void read_body();
+  void begin_upload();
+  void read_next_part_of_upload();
+  void end_upload();
   bool failed(Error error);
   void run();
   void write(AdminReply reply);
   void close();
+
+  // It lasts from the header of an upload until its reply begins.
+  struct Upload {
+    Instant deadline = 0;
+    bool has_own_place = false;
+    uint64_t bytes = 0;  // What the UploadAllowance has granted.
+  };
 
   TlsLayer<boost::beast::tcp_stream> stream_;
   const std::shared_ptr<HttpServer::Impl> server_;
@@ -68,6 +81,7 @@ class HttpConnection : public std::enable_shared_from_this<HttpConnection> {
   std::optional<std::list<HttpConnection*>::iterator> waiting_;
   boost::beast::flat_buffer buffer_;
   std::optional<HttpParser> parser_;
+  std::optional<Upload> upload_;
   boost::beast::http::response<boost::beast::http::string_body> response_;
   uint64_t serial_ = 0;    // of the request; late answers to an earlier one are ignored
   bool handling_ = false;  // `handle` has it

@@ -17,7 +17,13 @@ bool is_printable(std::string_view text) {
   return std::all_of(text.begin(), text.end(), [](char c) { return static_cast<unsigned char>(c) >= ' ' && c != 127; });
 }
 
-std::optional<Problem> take_request(const HttpParser::value_type& request, AdminRequest& out) {
+bool is_upload(const HttpParser::value_type& request) {
+  const std::string_view target = request.target(), path = target.substr(0, target.find('?'));
+  return request.method() == boost::beast::http::verb::post && path.contains("/v1/keyspaces/") &&
+         path.ends_with("/prometheus/write");
+}
+
+std::optional<Problem> take_request(HttpParser::value_type& request, AdminRequest& out) {
   out.method = std::string(request.method_string());
   out.target = std::string(request.target());
   for (const auto& field : request) {
@@ -47,7 +53,7 @@ std::optional<Problem> take_request(const HttpParser::value_type& request, Admin
     return Problem{.status = 400, .detail = "the target of the request is not a path"};
   }
   if (out.target.size() > 8192) return Problem{.status = 414, .detail = "the target is above 8 KiB"};
-  out.body = request.body();
+  out.body = std::move(request.body());
   return std::nullopt;
 }
 

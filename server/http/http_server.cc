@@ -14,9 +14,10 @@ constexpr size_t kConnectionsMax = 64;
 }  // namespace
 
 bool HttpServer::Impl::make_place() {
-  if (connections < kConnectionsMax) return true;
-  if (waiting.empty()) return false;
-  waiting.front()->evict();
+  while (connections - places_of_uploads >= kConnectionsMax) {
+    if (waiting.empty()) return false;
+    waiting.front()->evict();
+  }
   return true;
 }
 
@@ -54,6 +55,8 @@ HttpServer::HttpServer(EventLoop& loop, Handle handle, const NodeTls* tls, std::
   impl_->warn = std::move(warn);
 }
 HttpServer::~HttpServer() { close(); }
+
+void HttpServer::accept_uploads(MemoryBudget& budget) { impl_->uploads.emplace(budget); }
 
 Result<void> HttpServer::listen(const std::string& address) {
   CAIRN_TRY_VOID(listen_on(impl_->acceptor, address));

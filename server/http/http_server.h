@@ -5,6 +5,7 @@
 #include <memory>
 #include <string>
 
+#include "base/memory_budget.h"
 #include "base/metrics.h"
 #include "base/result.h"
 #include "server/http/admin_message.h"
@@ -26,6 +27,9 @@ struct HttpMetrics {
 // taken, a new one replaces the one that this server has been waiting for longest: for its request or for it to take
 // its reply. So neither silent nor slow connections lock others out. If every one is inside the handler, the new one
 // waits for the first that comes out of it.
+//
+// An upload has 15 MiB and 5 minutes for its body, in which it may be silent for 30 s. Up to 64 uploads have places of
+// their own and are never replaced, because a sender with many connections would otherwise cut off its own requests.
 class HttpServer {
  public:
   // `handle` gets a request and must call `done` once, on any thread.
@@ -34,6 +38,7 @@ class HttpServer {
   HttpServer(EventLoop& loop, Handle handle, const NodeTls* tls = nullptr,
              std::function<void(const std::string&)> warn = {});
   ~HttpServer();
+  void accept_uploads(MemoryBudget& budget);        // Without this call, they are requests like any other.
   Result<void> listen(const std::string& address);  // kInUse
   uint16_t port() const;                            // that it listens on
   void close();

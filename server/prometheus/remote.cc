@@ -109,12 +109,15 @@ class WriteDecoder {
       const uint32_t field = in.tag_and_type();
       if (field == nested(2)) {
         take_sample(in.get_message());
+      } else if (field == nested(3) || field == nested(4)) {  // Exemplars and histograms, in either order.
+        ++request_.skipped_data;
+        skip(in, true);
       } else if (!has_symbols_) {
         field == nested(1) ? take_label(in.get_message()) : skip(in, true);
       } else if (field == nested(1)) {
         for (const uint64_t reference : in.get_packed_uint64()) take_reference(reference);
       } else {
-        field == varint(1) ? take_reference(in.get_uint64()) : skip(in, field == nested(3) || field == nested(4));
+        field == varint(1) ? take_reference(in.get_uint64()) : in.skip();
       }
     }
     if (open_name_ && fault_.empty()) fault_ = "a series has an odd number of references to symbols";

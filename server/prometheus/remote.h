@@ -21,6 +21,7 @@ struct WriteRequest {
   std::vector<series::SampleBatch> sample_batches;  // one for each series, sorted by slot
   uint64_t samples = 0;                             // All samples, including the refused ones.
   uint64_t skipped = 0;                             // Exemplars and native histograms, and in version 1 metadata.
+  uint64_t skipped_data = 0;                        // Those of `skipped` that are no metadata.
   series::Refusals refusals;                        // The refused samples, which are in no batch.
 };
 // In version 2 a request has each text once, and labels are pairs of indexes into those symbols.

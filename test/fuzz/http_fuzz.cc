@@ -53,7 +53,7 @@ RouteTable routes() {
   return table;
 }
 
-void request(const Router& router, const HttpGuard& guard, const HttpParser::value_type& parsed) {
+void request(const Router& router, const HttpGuard& guard, HttpParser::value_type& parsed) {
   AdminRequest admin;
   if (take_request(parsed, admin)) return;
   for (const auto& [name, value] : admin.headers) {

@@ -2,16 +2,24 @@
 """Remote write and read: what is stored and what is refused; and a real Prometheus writes while leaders are killed, after
 which a second one reads the same raw samples from Cairn alone. --full kills 20 leaders.
 """
+import http.client
+import http.server
+import random
+import socket
+import threading
 import time
+from pathlib import Path
 
 from harness.admin_api import TOKEN, ask, single
 from harness.cluster import FIXED_LEADERS, Cluster, Node, expect, free_base, metrics, wait_for
-from harness.remote_storage import HEADERS, VERSION_TWO, Prometheus, nested, read_request, snappy, varint, write_request, write_request_two
+from harness.remote_storage import HEADERS, VERSION_TWO, Prometheus, labels_of, nested, read_request, sample_of, snappy, varint
+from harness.remote_storage import write_request, write_request_two
 from harness.resp import Error
 from harness.runner import Runner
+from harness.slow_link import SlowLink
 
 PATH = "/v1/keyspaces/default/prometheus/"
-RUNNER = Runner(__doc__)
+RUNNER = Runner(__doc__, 600)
 
 
 def requests(workspace):
@@ -46,6 +54,10 @@ def requests(workspace):
                                 ({"Content-Type": "application/x-protobuf;proto=io.prometheus.write.v3.Request"}, 415),
                                 ({"Origin": "http://other.example"}, 403), ({"Host": "other.example"}, 421)):
             post(PATH + route, good, wanted, headers)
+    for field in 3, 4:  # An exemplar and a native histogram.
+        body = snappy(nested(1, labels_of(labels) + sample_of(3, 3.5) + nested(field, b"")))
+        expect("1 exemplars or native histograms" in post(PATH + "write", body, 400).json()["detail"], "what is not stored is acknowledged")
+    post(PATH + "write", snappy(nested(3, nested(2, b"up"))), 204)  # Prometheus sends metadata by default.
     post("/v1/keyspaces/defualt/prometheus/write", good, 404)
 
     def written_in_two(series, wanted, symbols=("", "__name__", "up", "job", "a,(b)", "RETENTION")):
@@ -63,6 +75,56 @@ def requests(workspace):
         found = client("TS.MRANGE", "-", "+", "FILTER", 'job="a,(b)"')
         expect([[time for time, _ in samples] for _, _, samples in found] == [[1, 2, 3, 4, 5, 6]], "both versions write one series: %s" % found)
         expect(len(client("TS.QUERYINDEX", "RETENTION=up")) == 1, "a label may have the name of an option")
+
+
+def begin_write(node, length, path=PATH + "write"):
+    """Returns a connection that has sent a header, and has been asked for the body."""
+    sock = socket.create_connection(("127.0.0.1", node.admin), 60)
+    lines = ["POST %s HTTP/1.1" % path, "Host: localhost", "Expect: 100-continue", "Content-Length: %d" % length, *map(": ".join, HEADERS.items())]
+    sock.sendall(("\r\n".join(lines) + "\r\n\r\n").encode())
+    return sock, int(sock.recv(4096).split()[1])
+
+
+def finish_write(sock, rest):
+    with sock:
+        sock.sendall(rest)
+        return int(sock.recv(4096).split()[1])
+
+
+def large_and_slow_writes(workspace):
+    """A remote write may be large and slow, and other connections do not displace it. Other requests keep their limits."""
+    node = single(workspace, {"memory.budget": "64MiB"})
+    large = write_request([([("__name__", "large"), ("id", "%0600d" % n)], [(1, n)]) for n in range(10_000)])
+    small = write_request([([("__name__", "small")], [(1, 1)])])
+    expect(ask(node.admin, "POST", PATH + "write", large, HEADERS, 60).status == 204, "a write of %d bytes" % len(large))
+    chunked = http.client.HTTPConnection("127.0.0.1", node.admin, timeout=60)
+    chunked.request("POST", PATH + "write", iter([large[:100], large[100:]]), HEADERS)
+    expect(chunked.getresponse().status == 204, "a write of unknown length")
+    with node.client_connection() as client:
+        expect(client("DBSIZE") == 10_000, "series are missing")
+    for path, length in (PATH + "write", (15 << 20) + 1), (PATH + "read", (1 << 20) + 1):
+        expect(begin_write(node, length, path)[1] == 413, "%s takes %d bytes" % (path, length))
+
+    slow = [begin_write(node, len(small))[0] for _ in range(64)]
+    idle = [socket.create_connection(("127.0.0.1", node.admin), 60) for _ in range(100)]
+    expect(ask(node.admin, "POST", PATH + "write", small, HEADERS).status == 204, "stalled writes lock out another one")
+    expect(idle[-1].recv(1) == b"", "a silent connection is kept")  # This takes the 5 s that other requests have.
+    expect({finish_write(sock, small) for sock in slow} == {204}, "a slow write is cut off")
+
+    def refuses_one():
+        try:
+            stalled.append(begin_write(node, len(large))[0])
+            stalled[-1].sendall(large[:-1])
+            stalled[-1].settimeout(0.2)
+            return b" 503 " in stalled[-1].recv(4096)
+        except OSError as error:
+            return isinstance(error, ConnectionError)
+    stalled = []
+    wait_for(refuses_one, "a refusal for lack of memory")
+    expect(len(stalled) * len(large) < 64 << 20, "%d bodies are kept" % len(stalled))
+    for sock in stalled:
+        sock.close()
+    wait_for(lambda: metrics(node.admin)['cairn_memory_bytes{subsystem="queries"}'] == 0, "the release of their memory")
 
 
 def searches_from_disk(workspace):
@@ -132,7 +194,74 @@ def survives_kills(workspace):
     expect(metrics(cluster.nodes[0].admin)['cairn_prometheus_samples_total{result="refused"}'] == 0, "samples were refused")
 
 
+def container_metrics():
+    """Returns a page of 10,000 series with the long and random labels of cAdvisor."""
+    noise = random.Random(1)
+    containers = [(noise.randbytes(16).hex(), noise.randbytes(32).hex(), noise.randbytes(8).hex()) for _ in range(500)]
+    line = 'container_metric_%d_total{id="/kubepods.slice/kubepods-burstable-pod%s.slice/cri-containerd-%s.scope",name="%s",pod="shop-%s"} 1\n'
+    return "".join(line % (metric, uid, name, name, pod) for metric in range(20) for uid, name, pod in containers).encode()
+
+
+def outage_on_a_slow_link(workspace):
+    """A real Prometheus with batches of 10,000 samples loses none through an outage of 90 s, on a link of 10 Mbit/s."""
+    budget_mib, outage_s, page, scrapes = 256, 90, [container_metrics()], []
+
+    class Exporter(http.server.BaseHTTPRequestHandler):
+        def do_GET(self):
+            body = page[0]
+            self.send_response(200)
+            self.send_header("Content-Length", str(len(body)))
+            self.end_headers()
+            self.wfile.write(body)
+            scrapes.extend([time.monotonic()] * bool(body))
+
+        def log_message(self, *_):
+            pass
+
+    def peak_mib():
+        return int(Path("/proc/%d/status" % node.pid).read_text().split("VmHWM:")[1].split()[0]) / 1024
+
+    def total(page_of_metrics, name):
+        return sum(value for series, value in page_of_metrics.items() if series.startswith(name))
+
+    def stored():
+        with node.client_connection(120) as client:
+            return {key: [time_ms for time_ms, _ in samples] for key, _, samples in client("TS.MRANGE", "-", "+", "FILTER", "job=pods", "pod!=")}
+
+    node = single(workspace, {"memory.budget": "%dMiB" % budget_mib})
+    exporter = http.server.HTTPServer(("127.0.0.1", 0), Exporter)
+    threading.Thread(target=exporter.serve_forever, daemon=True).start()
+    with SlowLink(node.admin, 10_000_000 / 8) as link:
+        queue = {"max_samples_per_send": 10_000, "capacity": 30_000, "max_shards": 50}
+        config = {"scrape_configs": [{"job_name": "pods", "scrape_interval": "5s", "static_configs": [{"targets": ["127.0.0.1:%d" % exporter.server_port]}]}],
+                  "remote_write": [{"url": "http://127.0.0.1:%d%swrite" % (link.port, PATH), "queue_config": queue}]}
+        with Prometheus(workspace.sub("writer"), config) as writer:
+            wait_for(lambda: total(metrics(node.admin), "cairn_prometheus_samples_total") >= 20_000, "the first samples", 90, 0.5)
+            peak = peak_mib()
+            node.kill()
+            ended, before = time.monotonic(), len(scrapes)
+            wait_for(lambda: scrapes[-1] > ended + outage_s, "the scrapes of the outage", 2 * outage_s, 0.5)
+            node.start().wait_ready(60)
+            began, backlog = time.monotonic(), len(scrapes) - before
+            wait_for(lambda: len(scrapes) >= before + backlog + 4, "scrapes after the outage", 90, 0.5)
+            page[0] = b""  # Each series then ends with a staleness marker.
+            last = time.time()
+            sent_up_to = "prometheus_remote_storage_queue_highest_sent_timestamp_seconds"
+            wait_for(lambda: total(metrics(writer.port), sent_up_to) > last + 15, "the end of the backlog", 300, 1)
+            took, peak, counted = time.monotonic() - began, max(peak, peak_mib()), metrics(writer.port)
+            times = [round(at * 1000) for at, _ in next(iter(writer.raw('container_metric_0_total{pod!=""}', time.time()).values()))]
+    exporter.shutdown()
+    series = stored()
+    lost = 10_000 * len(times) - sum(len(set(times) & set(own)) for own in series.values())
+    print("  %d of %d samples are lost; %d scrapes of backlog sent after %.0f s; %.0f MB over up to %d connections; peak %.0f of %d MiB" % (
+        lost, 10_000 * len(times), backlog, took, link.bytes / 1e6, link.most_connections, peak, budget_mib))
+    expect(len(times) >= before + backlog and lost == 0, "samples are lost")
+    for name in "failed", "dropped":
+        expect(total(counted, "prometheus_remote_storage_samples_%s_total" % name) == 0, "Prometheus counts %s samples" % name)
+    expect(peak < budget_mib, "the node exceeds its budget")
+
+
 if __name__ == "__main__":
-    for check in (requests, searches_from_disk, needs_the_token, survives_kills):
+    for check in (requests, large_and_slow_writes, searches_from_disk, needs_the_token, survives_kills, outage_on_a_slow_link):
         RUNNER.check("prometheus_" + check.__name__, check)
     RUNNER.finish()

@@ -6,6 +6,7 @@
 #include <atomic>
 
 #include "base/ascii.h"
+#include "base/memory_budget.h"
 #include "server/admin/data_routes.h"
 #include "server/coordination/clients/time_series_command_runner.h"
 #include "server/node/node_admin.h"
@@ -18,6 +19,7 @@ constexpr std::string_view kProtobuf = "application/x-protobuf";
 constexpr size_t kRemoteWritesMax = 32, kRemoteReadsMax = 16;
 // The limit of decompressed request bodies in flight, for writes and for reads.
 constexpr size_t kRemoteBytesMax = size_t{128} << 20;
+constexpr size_t kCopiesOfBody = 3;  // It is decompressed, decoded, and divided among the ranges.
 
 // The requests of one route that are in progress. Only the admin thread admits a request.
 struct InFlight {
@@ -27,8 +29,14 @@ struct InFlight {
 // Counts a request against the limits until its work ends, even if the client has disconnected.
 class RemoteCall {
  public:
-  RemoteCall(const AdminSources& of, CallPointer call, AdminDone done, std::shared_ptr<InFlight> flight, size_t bytes)
-      : sources(of), call_(std::move(call)), done_(std::move(done)), flight_(std::move(flight)), bytes_(bytes) {
+  RemoteCall(const AdminSources& of, CallPointer call, AdminDone done, std::shared_ptr<InFlight> flight, size_t bytes,
+             MemoryReservation memory)
+      : sources(of),
+        call_(std::move(call)),
+        done_(std::move(done)),
+        flight_(std::move(flight)),
+        bytes_(bytes),
+        memory_(std::move(memory)) {
     ++flight_->requests;
     flight_->bytes += bytes_;
   }
@@ -67,6 +75,7 @@ class RemoteCall {
   const AdminDone done_;
   const std::shared_ptr<InFlight> flight_;
   size_t bytes_;
+  const MemoryReservation memory_;
 };
 using RemotePointer = std::shared_ptr<RemoteCall>;
 
@@ -74,7 +83,9 @@ bool is_remote_write_v2(const AdminRequest& request) {
   return ascii_lower(*request.header("content-type")).contains("io.prometheus.write.v2.request");
 }
 
-// Version 2 forbids a success unless all samples, histograms and exemplars are stored, and wants them counted.
+// A sender forgets what was acknowledged, so there is no success unless all samples, histograms and exemplars are
+// stored. Prometheus sends metadata by default and again every minute, so that is no error. Version 2 also wants
+// counts.
 AdminReply count_samples_and_build_reply(PrometheusMetrics& metrics, const prometheus::WriteRequest& request,
                                          bool version_two, series::Refusals refusals) {
   refusals.count_refused_samples(request.refusals.samples, request.refusals.why);
@@ -85,9 +96,9 @@ AdminReply count_samples_and_build_reply(PrometheusMetrics& metrics, const prome
   if (refusals.samples != 0) {
     problem = fmt::format("{} of {} samples were refused, and the others are stored: {}", refusals.samples,
                           request.samples, refusals.why);
-  } else if (version_two && request.skipped != 0) {
+  } else if (request.skipped_data != 0) {
     problem =
-        fmt::format("{} exemplars or native histograms were refused, and all samples are stored", request.skipped);
+        fmt::format("{} exemplars or native histograms were refused, and all samples are stored", request.skipped_data);
   }
   AdminReply reply = problem.empty() ? AdminReply{204, "", ""} : Problem{.status = 400, .detail = problem}.reply();
   if (!version_two) return reply;
@@ -171,13 +182,18 @@ Handler make_throttled_remote_handler(const AdminSources& sources, size_t reques
       return done(refused->reply());
     const Result<size_t> bytes = prometheus::uncompressed_body_size(call->request.body);
     if (!bytes) return done(series_error_to_problem(bytes.error()).reply());
-    if (flight->requests >= requests_max || flight->bytes + *bytes > kRemoteBytesMax) {
+    // A request that is alone always gets its memory, because its sender would otherwise repeat it for ever.
+    MemoryReservation memory;
+    const uint64_t needed = kCopiesOfBody * *bytes, granted = flight->requests == 0 ? needed : 0;
+    if (flight->requests >= requests_max || flight->bytes + *bytes > kRemoteBytesMax ||
+        !MemoryBudget::or_unlimited(sources.memory).try_reserve(memory, MemoryConsumer::kQueries, needed, granted)) {
       sources.prometheus->busy.add();
       AdminReply reply = Problem{.status = 503, .detail = "too many such requests are under way"}.reply();
       reply.headers.emplace_back("Retry-After", "1");
       return done(std::move(reply));
     }
-    const auto remote = std::make_shared<RemoteCall>(sources, std::move(call), std::move(done), flight, *bytes);
+    const auto remote =
+        std::make_shared<RemoteCall>(sources, std::move(call), std::move(done), flight, *bytes, std::move(memory));
     remote->in_background([remote, work] { work(remote); });
   };
 }
