@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "base/memory_budget.h"
 #include "server/commands/databases.h"
 #include "server/commands/eviction.h"
 #include "server/commands/import.h"
@@ -20,7 +21,8 @@ namespace cairn::server {
 namespace {
 
 constexpr std::string_view kMalformed = "ERR internal error: the transaction could not be read";
-constexpr size_t kHeldAcrossRangesMax = size_t{128} << 20;
+// A transaction across ranges may hold so many bytes of writes even if the memory budget is used up.
+constexpr size_t kHeldAcrossRangesGranted = size_t{128} << 20;
 // In units of a WorkBudget.
 constexpr uint64_t kWorkOfCommand = 24;
 constexpr uint64_t kWrittenBytesInUnit = 64;
@@ -201,11 +203,12 @@ std::string end_inner_command(RowView& rows, RowView::Effects start) {
   };
   if (rows.held_bytes() > kHeldBytesMax) return fmt::format("more than {} bytes of memory", kHeldBytesMax);
   if (rows.bulk != nullptr) return rows.bulk->leaves_at_most(own_entry_max(rows)) ? "" : beyond(own_entry_max(rows));
-  RowView::Effects written = rows.written().since(start);
-  // Across ranges only the last write of each row is kept, and the bytes for each range are checked before the commit.
-  if (rows.across_ranges && rows.held_bytes() <= kHeldAcrossRangesMax) written.bytes = 0;
-  const bool fits = written.within(shared_entry_max(rows));
-  return fits || !rows.work.expect(WorkBudget::kBackground) ? "" : beyond(shared_entry_max(rows));
+  // Across ranges each range gets an entry of its own, which is checked before the commit.
+  const bool fits = rows.across_ranges ? rows.held_bytes() <= kHeldAcrossRangesGranted ||
+                                             MemoryBudget::or_unlimited(rows.memory).left() > 0
+                                       : rows.written().since(start).within(shared_entry_max(rows));
+  if (fits || !rows.work.expect(WorkBudget::kBackground)) return {};
+  return rows.across_ranges ? "more than the node's memory.budget has room for" : beyond(shared_entry_max(rows));
 }
 
 std::string WatchMark::encode() const {

@@ -8,8 +8,10 @@ namespace cairn::server::lua {
 namespace {
 // The limit for running a library's top-level code. Compiling has a separate limit.
 constexpr uint64_t kLibraryStepsMax = 1'500'000;
-constexpr std::string_view kNoMemoryMessage = "the script needs more than 67108864 bytes of memory";
-static_assert(kMemoryBytesMax == 67108864);
+
+std::string no_memory_message(const Host& host) {
+  return "the script needs more than " + std::to_string(host.memory_limit()) + " bytes of memory";
+}
 
 thread_local std::optional<Interpreter> interpreter_of_thread;
 
@@ -43,7 +45,9 @@ Outcome run_lua_program(const Program& program, Words keys, Words arguments, Hos
   if (halt == Halt::kNone) return Outcome::kReplied;
   reply.rollback(start);
   if (halt == Halt::kByHost) return Outcome::kStopped;
-  reply.error(halt == Halt::kLongReply ? std::string(kReplyTooLong) : refusal(kNoMemoryMessage).message);
+  const std::string advice = host.memory_limit() < kMemoryLimitMax ? "; it may use half of memory.budget" : "";
+  reply.error(halt == Halt::kLongReply ? std::string(kReplyTooLong)
+                                       : refusal(no_memory_message(host) + advice).message);
   return Outcome::kRefused;
 }
 
@@ -53,7 +57,7 @@ Result<uint8_t> compile_script_and_get_flags(std::string_view text) {
   Result<void> loaded;
   const Halt halt =
       run_with_thread_interpreter(host, [&](Interpreter& lua) { loaded = lua.compile_and_push_script(text); });
-  if (halt != Halt::kNone) return refusal(kNoMemoryMessage);
+  if (halt != Halt::kNone) return refusal(no_memory_message(host));
   CAIRN_TRY_VOID(loaded);
   return flags;
 }
@@ -64,7 +68,7 @@ Result<Library> load_library_for_validation(std::string_view text) {
   Result<Library> library;
   const Halt halt = run_with_thread_interpreter(host, [&](Interpreter& lua) { library = lua.load_library(text); });
   if (halt == Halt::kByHost) return refusal("Error registering functions: ERR FUNCTION LOAD timeout");
-  if (halt != Halt::kNone) return refusal(kNoMemoryMessage);
+  if (halt != Halt::kNone) return refusal(no_memory_message(host));
   if (library) library->name = std::move(name);
   return library;
 }

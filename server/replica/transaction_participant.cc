@@ -382,6 +382,15 @@ ReplyDelivery TransactionParticipant::lock_keys_and_read(const CommandCall& call
       std::max(holder->lease_end, (waiting != nullptr ? last_renewed_at(step.id, waiting->arrived) : now) + kLockLease);
   if (holder->keys.empty()) holder->keys.reserve(step.keys.size());
   for (const std::string_view key : step.keys) locks_.lock_key(*holder, key);
+  // The coordinator may have a far larger budget than this node. Nothing is prepared yet, so the leader is free to
+  // refuse.
+  if (holder->key_bytes > MemoryBudget::kSmallBytes) {
+    MemoryBudget& budget = MemoryBudget::or_unlimited(replica_.options.memory);
+    if (!budget.try_reserve(holder->memory, MemoryConsumer::kTransactions, holder->key_bytes)) {
+      release_locks(*holder);
+      return write_step_reply(reply, error_reply(budget.refuse(MemoryConsumer::kTransactions)));
+    }
+  }
   if (!step.keys.empty())
     replica_.trace(call.target,
                    {.kind = TraceStepKind::kLocked, .why = describe_lock_mode(mode), .first = step.keys.size()});

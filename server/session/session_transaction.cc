@@ -23,6 +23,8 @@ constexpr std::string_view kTokenWithoutLeader = "ERR CAIRN.ONCE needs a keyspac
 constexpr std::string_view kFlushCannotWait =
     "ERR FLUSHDB must wait for a backup (`cairnd backup schedule --before-flush`), and cannot be part of a transaction";
 constexpr std::string_view kKeysOfOtherKeyspace = "CROSSSLOT the transaction has keys of another keyspace";
+// Each queued command is an argument of EXEC on its way to another node, which takes 1,048,576 of them.
+constexpr size_t kQueuedCommandsMax = 1'048'000;
 constexpr size_t kAppliedAt = 6;  // CAIRN.IMPORT APPLY id database previous offset
 
 void answer_queued(CommandSender& sender, const QueuedCommand& command, std::string& target) {
@@ -240,7 +242,11 @@ bool TransactionCommands::join_all_keys(const CommandSpec& spec) {
 
 // True: the error was answered.
 bool TransactionCommands::too_much(Argv argv) {
-  if (client_.transaction.bytes() + bytes_of(argv) <= bytes_max_) {
+  if (client_.transaction.commands().size() >= kQueuedCommandsMax) {
+    sender_.answer_error("ERR transaction too large: the limit is " + std::to_string(kQueuedCommandsMax) + " commands");
+    return true;
+  }
+  if (client_.transaction.sent_bytes() + bytes_of(argv) <= bytes_max_) {
     MemoryBudget& budget = sink_.memory_budget();
     if (client_.of_node || client_.transaction.reserve(budget, bytes_of(argv))) return false;
     sender_.answer_error(budget.refuse(MemoryConsumer::kTransactions));

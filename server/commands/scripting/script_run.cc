@@ -121,6 +121,12 @@ class ScriptRun final : private lua::Host {
            spend((reply.size() - start + ctx_.rows.written().bytes - written) / kBytesInStep);
   }
 
+  // Only the effects of a script are replicated, so nodes with different budgets cannot come to different results.
+  size_t memory_limit() const override {
+    return std::clamp<uint64_t>(MemoryBudget::or_unlimited(ctx_.rows.memory).total() / 2, lua::kMemoryLimitMin,
+                                lua::kMemoryLimitMax);
+  }
+
   bool take_memory(size_t bytes) override {
     MemoryBudget& budget = MemoryBudget::or_unlimited(ctx_.rows.memory);
     if (budget.try_reserve(memory_, MemoryConsumer::kScripts, bytes)) return true;

@@ -35,8 +35,13 @@ constexpr uint32_t kRoundsInOneTurn = 8;
 constexpr uint64_t kFreedOnLoopMax = 1U << 20;
 constexpr uint64_t kUncountedBytesMax = 64U << 10;  // A smaller transaction does not ask the memory budget.
 
+// The names of a range's keys go into one log entry together with its effects, so this limit is the same on all nodes.
+// The number of keys in all ranges is limited only by memory.
+constexpr size_t kKeysOfRangeMax = 500'000, kNameBytesOfRangeMax = 16U << 20;
 constexpr std::string_view kTooManyKeys =
-    "-ERR a transaction across ranges may use 100000 keys of 16777216 bytes together; nothing was changed\r\n";
+    "-ERR a transaction across ranges may use 500000 keys or 16777216 bytes of names in one range: give its keys one "
+    "{tag}; "
+    "nothing was changed\r\n";
 constexpr std::string_view kReadsTooMuch =
     "-ERR a transaction across ranges may read 536870912 bytes: give its keys one {tag}; nothing was changed\r\n";
 constexpr std::string_view kWritesTooMuch =
@@ -133,11 +138,16 @@ std::optional<size_t> TransactionAttempt::range_to_wait_for() const {
 
 bool TransactionAttempt::end_if_over_limits() {
   const TransactionReadCache& rows = evaluator().rows();
-  if (rows.keys().size() > kTransactionKeysMax || rows.name_bytes() > kTransactionKeyBytesMax) {
+  const auto exceeds = [](size_t keys, size_t name_bytes) {
+    return keys > kKeysOfRangeMax || name_bytes > kNameBytesOfRangeMax;
+  };
+  const auto has_too_many_keys = [&](const RangeShare& share) { return exceeds(share.keys.size(), share.name_bytes); };
+  const uint64_t bytes = rows.bytes() + 2 * rows.name_bytes() + rows.keys().size() * kBytesOfTransactionKey;
+  if (exceeds(rows.keys().size(), rows.name_bytes()) && std::ranges::any_of(shares_, has_too_many_keys)) {
     end_and_notify_owner(End::kFailed, kTooManyKeys);
   } else if (rows.bytes() > kFetchedBytesMax) {
     end_and_notify_owner(End::kFailed, kReadsTooMuch);
-  } else if (const uint64_t bytes = rows.bytes() + rows.keys().size() * sizeof(Key); bytes > kUncountedBytesMax) {
+  } else if (bytes > kUncountedBytesMax) {
     MemoryBudget& budget = MemoryBudget::or_unlimited(evaluator().facts().options.memory);
     if (!budget.try_reserve(memory_, MemoryConsumer::kTransactions, bytes))
       end_and_notify_owner(End::kFailed, error_reply(budget.refuse(MemoryConsumer::kTransactions)));
@@ -152,6 +162,7 @@ void TransactionAttempt::assign_to_range(Key& key) {
     key.share = known == shares_.rend() ? shares_.size() : static_cast<size_t>(shares_.rend() - known) - 1;
     if (key.share == shares_.size()) shares_.push_back({range, key.name});
     shares_[key.share].keys.emplace_back(key.name);
+    shares_[key.share].name_bytes += key.name.size();
     if (evaluations_ > 0) further_keys_.emplace(key.name);
   }
   shares_[key.share].lacking.push_back(&key);

@@ -95,6 +95,7 @@ class TransactionAttempt : public std::enable_shared_from_this<TransactionAttemp
     std::optional<RangeId> range;
     std::string first_key;  // The requests of the transaction are routed to the range by this key.
     std::vector<std::string_view> keys = {};
+    size_t name_bytes = 0;           // Of `keys`.
     std::vector<Key*> lacking = {};  // The keys whose lock or rows are still to be fetched.
     std::string token = {};          // The leader's name for the locks. Empty: the attempt holds none there.
     // While the first lock request has no answer: when it was sent, or when the leader last answered a renewal of the

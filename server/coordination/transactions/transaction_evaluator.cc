@@ -24,6 +24,7 @@ namespace {
 constexpr Duration kCpuTimeOfGroup = 10 * kMillisecond;
 // A key costs the coordinator about this many times as much work as it costs a leader.
 constexpr size_t kCostOfKeyHere = 4;
+constexpr uint64_t kKeysThatFitMin = 100'000;  // Even on a small node, guessing must find many keys in one run.
 constexpr uint64_t kWorkOfCheck = 16;  // A script does about this many units between two calls of script_may_go_on().
 
 // Returns the key that a keyspace notification is about.
@@ -390,6 +391,10 @@ void TransactionEvaluator::end_command() {
   used_keys_.clear();
   drop_kept();
   own_->free_superseded_writes();
+  // end_inner_command() ends the transaction if this has used up the budget.
+  if (const size_t bytes = own_->held_bytes(); bytes > std::max(MemoryBudget::kSmallBytes, memory_of_writes_.bytes()))
+    MemoryBudget::or_unlimited(memory).reserve(memory_of_writes_, MemoryConsumer::kTransactions,
+                                               bytes + MemoryBudget::kSmallBytes);
 }
 
 RowView::Moment TransactionEvaluator::watch(std::string_view key_prefix) {
@@ -413,8 +418,9 @@ void TransactionEvaluator::await_used_keys() {
 // until it needs another row.
 bool TransactionEvaluator::script_may_go_on() {
   guessing_.run.guesses += rows_.misses() > 0 ? 1 : 0;
-  if (cancelled_ || outdated_ || guessing_.is_spent(rows_.misses(), rows_.keys().size(), kTransactionKeysMax))
-    return false;
+  const uint64_t keys_that_fit =
+      std::max(MemoryBudget::or_unlimited(memory).total() / 2 / kBytesOfTransactionKey, kKeysThatFitMin);
+  if (cancelled_ || outdated_ || guessing_.is_spent(rows_.misses(), rows_.keys().size(), keys_that_fit)) return false;
   if (loop_ == nullptr) return true;
   const bool has_time_left = script_time_.has_time_left(*loop_);
   if (!coroutine_ || work.exceeded()) return has_time_left;

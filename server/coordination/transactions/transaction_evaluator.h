@@ -5,6 +5,7 @@
 #include <atomic>
 #include <memory>
 
+#include "base/memory_budget.h"
 #include "base/random.h"
 #include "server/call/command_call.h"
 #include "server/call/loop.h"
@@ -18,8 +19,8 @@
 
 namespace cairn::server {
 
-// The most keys that one transaction may use, and the most bytes that their names may have together.
-inline constexpr size_t kTransactionKeysMax = 100'000, kTransactionKeyBytesMax = 16U << 20;
+// About what a key costs its coordinator, besides its name and rows.
+inline constexpr size_t kBytesOfTransactionKey = sizeof(TransactionReadCache::Key) + 128;
 
 // A run that misses a row either guesses or waits. A run that guesses takes a key that is not locked yet for absent,
 // and continues in order to name more of what is missing. A run that waits pauses in a coroutine until the row has
@@ -178,6 +179,7 @@ class TransactionEvaluator final : private RowView, private RemoteKeys {
   uint64_t script_us_ = 0;
   std::optional<SeededRandom> random_;
   std::optional<BackgroundWrites> own_;  // What the run has written so far.
+  MemoryReservation memory_of_writes_;
   // Set only if the keyspace has a global index that is not ASYNC.
   std::optional<indexing::IndexUpdater> index_updater_;
 };

@@ -18,7 +18,9 @@ namespace cairn::server::lua {
 
 using Words = std::span<const std::string_view>;
 
-inline constexpr size_t kMemoryBytesMax = 64u << 20;  // The memory limit of one script run.
+// The bounds of a run's memory limit. Compiling and loading get the lower one on every node, so that a library that one
+// node accepts loads on all. The upper one keeps the lengths of strings within the `int` that Lua uses for positions.
+inline constexpr size_t kMemoryLimitMin = size_t{64} << 20, kMemoryLimitMax = size_t{2} << 30;
 
 // What `#!lua flags=...` and redis.register_function declare.
 enum Flag : uint8_t {
@@ -47,6 +49,7 @@ class Host {
   // The run has done, or is about to do, so much work. A step is one instruction of Lua, about 3 ns. A few instructions
   // take far longer, so a host needs a clock too. The steps of a small run do not depend on earlier runs.
   virtual bool spend(uint64_t steps) = 0;
+  virtual size_t memory_limit() const { return kMemoryLimitMin; }
   // The run is about to hold so much memory. It is told in steps of a mebibyte, and only beyond the first one.
   virtual bool take_memory(size_t /*bytes*/) { return true; }
   virtual void log(int level, std::string_view text) = 0;  // redis.log: 0 debug, 1 verbose, 2 notice, 3 warning

@@ -22,7 +22,9 @@ void on_instruction_count_hook(lua_State* state, lua_Debug*) {
   if (meter.used_bytes < meter.collect_at_bytes) return;
   // Lua 5.1 cannot collect when an allocation fails, and by itself it waits until the memory has doubled.
   collect_garbage(state);
-  const size_t room = meter.limit_bytes - std::min(meter.used_bytes, meter.limit_bytes);
+  // The node's budget may have less room than the limit, so garbage stays a fraction of what the run needs.
+  const size_t room = std::min(meter.limit_bytes - std::min(meter.used_bytes, meter.limit_bytes),
+                               std::max(meter.used_bytes, kMemoryLimitMin));
   meter.collect_at_bytes = meter.used_bytes + std::max(room / 2, kCollectionGapBytesMin);
 }
 
@@ -41,8 +43,7 @@ void reserve_memory_or_halt(size_t growth_bytes, size_t new_bytes) {
     throw_script_halt(Halt::kNoMemory);
   if (meter.used_bytes + growth_bytes > meter.granted_bytes) {
     meter.granted_bytes = meter.used_bytes + growth_bytes + kGrantBytes;
-    if (!meter.host->take_memory(meter.granted_bytes - (meter.limit_bytes - kMemoryBytesMax)))
-      throw_script_halt(Halt::kByHost);
+    if (!meter.host->take_memory(meter.granted_bytes - meter.start_bytes)) throw_script_halt(Halt::kByHost);
   }
   const uint64_t steps = kStepsPerAllocation + new_bytes / kCopiedBytesPerStep;
   const uint64_t free_steps = std::min(steps, meter.allocation_steps_free);
@@ -59,8 +60,9 @@ void start_meter(Host& host, lua_State* state) {
            .instructions_per_hook = kInstructionsPerHook,
            .allocation_steps_free = kAllocationStepsFree,
            .used_bytes = meter.used_bytes,
-           .limit_bytes = meter.used_bytes + kMemoryBytesMax,
-           .collect_at_bytes = meter.used_bytes + kMemoryBytesMax / 2,
+           .start_bytes = meter.used_bytes,
+           .limit_bytes = meter.used_bytes + host.memory_limit(),
+           .collect_at_bytes = meter.used_bytes + kMemoryLimitMin / 2,
            .granted_bytes = meter.used_bytes + kGrantBytes};
   install_instruction_count_hook(state);
 }

@@ -23,7 +23,8 @@ struct Meter {
   uint64_t steps_reported = 0;
   uint64_t steps_pending = 0;
   uint64_t allocation_steps_free = 0;
-  size_t used_bytes = 0;  // The memory of this thread's Lua state, including garbage, and of every Text.
+  size_t used_bytes = 0;   // The memory of this thread's Lua state, including garbage, and of every Text.
+  size_t start_bytes = 0;  // What earlier runs have left of `used_bytes`.
   size_t limit_bytes = 0;
   size_t collect_at_bytes = 0;
   size_t granted_bytes = 0;  // The host is asked again when `used_bytes` exceeds this.

@@ -42,6 +42,8 @@ void LockTable::lock_key(Holder& holder, std::string_view key) {
   if (std::ranges::find(holders, &holder) != holders.end()) return;
   holders.push_back(&holder);
   holder.keys.emplace_back(key);
+  constexpr size_t kBytesOfLock = 256, kCopiesOfName = 4;
+  holder.key_bytes += kBytesOfLock + kCopiesOfName * key.size();
 }
 
 void LockTable::downgrade_to_key_locks(Holder& holder) {

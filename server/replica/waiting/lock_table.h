@@ -20,6 +20,7 @@
 #include <unordered_map>
 #include <vector>
 
+#include "base/memory_budget.h"
 #include "server/replica/waiting/key_hash.h"
 
 #include "server/call/transaction_steps.h"
@@ -46,6 +47,8 @@ class LockTable {
     Instant intent_since = kNever;
     std::string anchor = {};    // A key of the range that decides whether the transaction commits (the anchor).
     std::string receipts = {};  // The PrepareRequest::receipts of the intent.
+    uint64_t key_bytes = 0;     // About the memory that the locks of `keys` take, here and in an intent.
+    MemoryReservation memory = {};
   };
   using Holders = std::map<std::string, Holder, std::less<>>;  // The map's key is Holder::id.
 

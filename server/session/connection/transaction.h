@@ -38,7 +38,8 @@ class Transaction {
   const std::vector<QueuedCommand>& commands() const { return commands_; }
   using Watched = std::map<std::pair<std::string, uint8_t>, std::string>;  // key, database -> encoded WatchMark
   const Watched& watched() const { return watched_; }
-  size_t bytes() const { return bytes_; }  // of commands and watched keys
+  size_t bytes() const { return bytes_; }  // The memory of commands and watched keys.
+  size_t sent_bytes() const { return bytes_ - commands_.size() * sizeof(QueuedCommand); }  // What EXEC sends of them.
   // Of all its keys, the watched ones included; none while there are no keys.
   std::optional<KeyPlace> place() const { return place_; }
   const std::string& key() const { return key_; }  // in an ordered keyspace

@@ -92,7 +92,7 @@ def without_end(workspace):
 
 def limits(workspace):
     """A script that exceeds a limit on memory, writes, messages, stack or size fails and changes nothing."""
-    port = start(workspace, 1).ports()[0]
+    port = start(workspace, 1, **{"memory.budget": "512MiB"}).ports()[0]
     with Client(port, 60) as client, Client(port) as subscriber:
         subscriber("SUBSCRIBE", "c")
         for script, cause in (("local t = {} while true do t[#t + 1] = string.rep('x', 1e5) .. #t end", "memory"),

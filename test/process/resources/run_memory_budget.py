@@ -126,6 +126,64 @@ def direct_reads(workspace, prefix):
         wait_for(lambda: direct_share(False) == 0, "the end of direct reads", 60)
 
 
+def backlog_of_jobs(workspace, jobs):
+    """One script moves all due jobs of 4 KB into a queue, as Laravel does before each pop."""
+    script = """local due = redis.call('ZRANGE', KEYS[1], '-inf', '+inf', 'BYSCORE')
+        redis.call('ZREMRANGEBYRANK', KEYS[1], 0, #due - 1)
+        for first = 1, #due, 100 do redis.call('RPUSH', KEYS[2], unpack(due, first, math.min(first + 99, #due))) end
+        return #due"""
+    node, noise = Cluster(workspace.path, 1, {"memory.budget": "2GiB"}).start().nodes[0], random.Random(1)
+    with node.client_connection(240) as client:
+        for first in range(0, jobs, 200):
+            client("ZADD", "{mail}:delayed", *(word for _ in range(200) for word in (1, noise.randbytes(2000).hex())))
+        client("RPUSH", "{mail}", "an earlier job")
+        reply = client("EVAL", script, 2, "{mail}:delayed", "{mail}")
+        expect(reply == jobs and client("LLEN", "{mail}") == jobs + 1, "the script answers %r" % reply)
+    print("  peak: %.0f MiB" % peak_mib(node))
+    expect(peak_mib(node) < 2048, "the node has taken %.0f MiB" % peak_mib(node))
+
+
+def delete_in_one_transaction(client, keys):
+    """Sends what django-redis sends to delete by a pattern."""
+    replies = client.pipeline([("MULTI",)])
+    for first in range(0, len(keys), 5000):
+        replies += client.pipeline([("DEL", key) for key in keys[first:first + 5000]])
+    expect(set(replies) == {b"OK", b"QUEUED"}, "the commands are not queued: %s" % set(replies))
+    return client("EXEC")
+
+
+def set_pages(client, count):
+    keys = [":1:page:%d" % n for n in range(count)]
+    for first in range(0, count, 5000):
+        expect(set(client.pipeline([("SET", key, "stale", "EX", 3600) for key in keys[first:first + 5000]])) == {b"OK"}, "a SET fails")
+    return keys
+
+
+def many_keys_in_a_transaction(workspace, count):
+    """The keys of a transaction across ranges are limited by the budget, and not by a number."""
+    node = Cluster(workspace.path, 1, {"memory.budget": "2GiB", "cluster.ranges": 16, "cluster.balance": False}).start().nodes[0]
+    with node.client_connection(240) as client:
+        reply = delete_in_one_transaction(client, set_pages(client, count))
+        expect(reply == [1] * count, "EXEC answers %.200r" % reply)
+        expect(client("DBSIZE") == 0, "keys are left")
+    print("  peak: %.0f MiB" % peak_mib(node))
+    expect(peak_mib(node) < 2048, "the node has taken %.0f MiB" % peak_mib(node))
+
+
+def small_node_in_a_transaction(workspace):
+    """A leader with a small budget refuses locks that a coordinator with a large one could afford, and nothing changes."""
+    cluster = Cluster(workspace.path, 2, {"cluster.ranges": 4, "cluster.replication_factor": 1, "cluster.balance": False})
+    large, small = cluster.nodes
+    large.flags.append("--memory.budget=2GiB")
+    small.flags.append("--memory.budget=64MiB")
+    cluster.start()
+    with large.client_connection(240) as client:
+        keys = set_pages(client, 100) + ["%d%s" % (n, "x" * 1000) for n in range(36_000)]
+        reply = delete_in_one_transaction(client, keys)
+        expect(isinstance(reply, Error) and "memory.budget of %d bytes" % (64 * MIB) in reply, "EXEC answers %.200r" % reply)
+        expect(delete_in_one_transaction(client, keys[:100]) == [1] * 100, "the keys are changed or still locked")
+
+
 def main():
     runner = Runner(__doc__)
     without_uring = ["python3", os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../bench/suite/standard/forbid_uring.py")]
@@ -135,6 +193,9 @@ def main():
     runner.check("memory_more_tables_than_files", lambda workspace: more_tables_than_files(workspace, runner.rounds(600, 5000)))
     runner.check("memory_direct_reads", lambda workspace: direct_reads(workspace, []))
     runner.check("memory_direct_reads_by_aio", lambda workspace: direct_reads(workspace, without_uring))
+    runner.check("memory_backlog_of_jobs", lambda workspace: backlog_of_jobs(workspace, runner.rounds(18_000, 62_000)))
+    runner.check("memory_many_keys_in_a_transaction", lambda workspace: many_keys_in_a_transaction(workspace, runner.rounds(520_000, 1_000_000)))
+    runner.check("memory_small_node_in_a_transaction", small_node_in_a_transaction)
     runner.finish()
 
 

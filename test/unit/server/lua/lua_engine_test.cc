@@ -19,10 +19,12 @@ struct LuaTestHost final : lua::Host {
     return argv[0] != "stop";
   }
   bool spend(uint64_t more) override { return (steps += more) <= steps_max; }
+  size_t memory_limit() const override { return memory_max; }
   void log(int, std::string_view) override {}
   std::string check_command(lua::Words) override { return {}; }
   uint64_t random() override { return 7; }
 
+  size_t memory_max = lua::kMemoryLimitMin;
   uint64_t steps_max = 0;
   uint64_t steps = 0;
   std::vector<std::string> commands;
@@ -92,6 +94,17 @@ TEST_CASE("garbage does not count against the memory of a script") {
   CHECK(run_lua(keep + "return #kept", kLuaManySteps).out == ":45\r\n");
   CHECK(run_lua(keep + "for i = 1, 25 do kept[-i] = ('b'):rep(2^20 + i) end", kLuaManySteps)
             .out.starts_with("-ERR the script needs more than"));
+}
+
+TEST_CASE("the host decides how much memory a script may use") {
+  const std::string text = "local kept = {} for i = 1, 100 do kept[i] = ('a'):rep(2^20 + i) end return #kept";
+  LuaTestHost host;
+  host.steps_max = kLuaManySteps;
+  host.memory_max = GENERATE(size_t{80} << 20, size_t{120} << 20);
+  RespWriter reply(host.out, 2);
+  (void)lua::run_lua_program({text, lua::sha1_hex(text), {}}, {}, {}, host, reply);
+  CHECK_THAT(host.out,
+             Catch::StartsWith(host.memory_max > (100U << 20) ? ":100" : "-ERR the script needs more than 83886080"));
 }
 
 TEST_CASE("a script leaves nothing for the next one") {

@@ -177,7 +177,9 @@ TEST_CASE_METHOD(SeveralRanges, "a client that waits in several ranges passes ov
 
 TEST_CASE_METHOD(SeveralRanges, "a transaction above its limits is refused, and holds nothing") {
   Session& session = client(*nodes[0]);
-  CHECK_THAT(last_reply(session, {numbered({"SUNIONSTORE", "a"}, 100'000)}), Catch::Contains("may use 100000 keys"));
+  Words long_names{"SUNIONSTORE", "a", "b"};
+  for (int i = 0; i < 1100; ++i) long_names.push_back("{a}" + std::to_string(i) + std::string(16'000, 'x'));
+  CHECK_THAT(last_reply(session, {long_names}), Catch::Contains("16777216 bytes of names in one range"));
   send(session, {{"SET", "a", "1"}});
   CHECK(replies(session, 1, 100 * kMillisecond)[0] == "+OK\r\n");
   CHECK(last_reply(session, {numbered({"DEL", "a"}, 10'000)}) == ":1\r\n");  // in parts
