@@ -81,8 +81,7 @@ class DirectoryObjects final : public ObjectStore {
     if (is_caused_by(EACCES) || is_caused_by(EPERM)) {
       message += fmt::format(
           ". This process has the user id {0}. All nodes need the same user id, or a common group that may write to "
-          "the "
-          "store: `chgrp -R GROUP {1}; chmod -R g+rwX {1}; find {1} -type d -exec chmod g+s {{}} +`",
+          "the store: `chgrp -R GROUP {1}; chmod -R g+rwX {1}; find {1} -type d -exec chmod g+s {{}} +`",
           ::geteuid(), root_);
     }
     return done;

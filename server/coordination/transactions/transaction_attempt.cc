@@ -40,8 +40,7 @@ constexpr uint64_t kUncountedBytesMax = 64U << 10;  // A smaller transaction doe
 constexpr size_t kKeysOfRangeMax = 500'000, kNameBytesOfRangeMax = 16U << 20;
 constexpr std::string_view kTooManyKeys =
     "-ERR a transaction across ranges may use 500000 keys or 16777216 bytes of names in one range: give its keys one "
-    "{tag}; "
-    "nothing was changed\r\n";
+    "{tag}; nothing was changed\r\n";
 constexpr std::string_view kReadsTooMuch =
     "-ERR a transaction across ranges may read 536870912 bytes: give its keys one {tag}; nothing was changed\r\n";
 constexpr std::string_view kWritesTooMuch =
