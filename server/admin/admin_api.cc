@@ -132,6 +132,15 @@ void AdminApi::handle(AdminRequest request, AdminDone done) const {
   forward(std::move(request), std::move(*destination), std::move(done));
 }
 
+void AdminApi::admit_header(AdminRequest request, AdminDone done) const {
+  request.login = sessions_.login_of(request);
+  const Route* route = router_->route_of(request);
+  logins_.admit(std::make_shared<AdminRequest>(std::move(request)), route, Access::kViewer,
+                [done = std::move(done)](const std::expected<Caller, Problem>& caller) {
+                  done(caller ? AdminReply{HttpServer::kContinue, "", ""} : caller.error().reply());
+                });
+}
+
 // Only a caller who may ask this node is forwarded. The forwarder checks the role for each target. An
 // open route needs no login here either; a login only adds the names of the nodes to its answer.
 void AdminApi::forward(AdminRequest request, AdminDestination destination, AdminDone done) const {

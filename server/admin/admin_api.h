@@ -83,6 +83,8 @@ class AdminApi {
  public:
   AdminApi(const AdminSources& sources, GuardOptions guard);
   void handle(AdminRequest request, AdminDone done) const;
+  // Checks only the login of a request whose body has not arrived. A caller who may go on gets the status 100.
+  void admit_header(AdminRequest request, AdminDone done) const;
   const RouteTable& routes() const { return router_->routes(); }
   void adopt_users(AdminLogins::Table table) { logins_.adopt(std::move(table)); }  // on any thread
   void set_node_has_password(bool has_password) { logins_.set_node_has_password(has_password); }

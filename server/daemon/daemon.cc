@@ -221,7 +221,9 @@ class Daemon {
       CAIRN_TRY_VOID(credentials_.start(config_));
       credentials_.report_to(node_.admin());
       CAIRN_TRY_VOID(listener_.listen(config_.peer_listen));
-      http_.accept_uploads(node_.memory_budget());
+      http_.accept_uploads(node_.memory_budget(), [this](AdminRequest request, AdminDone done) {
+        loading_.goes_on ? done(loading_reply()) : api_.admit_header(std::move(request), std::move(done));
+      });
       CAIRN_TRY_VOID(http_.listen(config_.admin_listen));
       if (config_.has_tls_port())
         CAIRN_TRY_VOID(clients_.listen_for_tls(config_.client_tls_listen, credentials_.tls(), log_line));

@@ -143,22 +143,23 @@ void HttpConnection::read_request() {
   set_limits(*parser_);
   stream_.next().expires_after(kRequestLimit);
   http::async_read_header(stream_, buffer_, *parser_, [self = shared_from_this()](beast::error_code error, size_t) {
-    if (!self->failed(error)) self->read_body();
+    if (!self->failed(error)) self->admit_body();
   });
 }
 
+// The login of an upload is checked first. Otherwise a few strangers could hold all memory for uploads for minutes.
+void HttpConnection::admit_body() {
+  if (server_->uploads && is_upload(parser_->get()) && !parser_->is_done()) return run(server_->admit_upload);
+  if (parser_->content_length().value_or(0) > kHttpBodyBytesMax) return void(failed(http::error::body_limit));
+  parser_->body_limit(kHttpBodyBytesMax);
+  read_body();
+}
+
 void HttpConnection::read_body() {
-  if (server_->uploads && is_upload(parser_->get())) {
-    begin_upload();
-  } else if (parser_->content_length().value_or(0) > kHttpBodyBytesMax) {
-    return void(failed(http::error::body_limit));
-  } else {
-    parser_->body_limit(kHttpBodyBytesMax);
-  }
   const auto rest = [self = shared_from_this()] {
     if (self->upload_) return self->read_next_part_of_upload();
     http::async_read(self->stream_, self->buffer_, *self->parser_, [self](beast::error_code error, size_t) {
-      if (!self->failed(error)) self->run();
+      if (!self->failed(error)) self->run(self->server_->handle);
     });
   };
   const auto& request = parser_->get();
@@ -175,10 +176,12 @@ void HttpConnection::begin_upload() {
   upload_ = {.deadline = RealClock().now() + kUploadTimeMax,
              .has_own_place = counted_ && server_->places_of_uploads < kPlacesOfUploadsMax};
   buffer_.reserve(kReadBytes);  // Beast reads only as much at once as the buffer has room for.
-  if (!upload_->has_own_place) return;
-  leave_waiting();
-  ++server_->places_of_uploads;
-  server_->place_free();
+  stream_.next().expires_after(kRequestLimit);
+  if (upload_->has_own_place) {
+    ++server_->places_of_uploads;
+    server_->place_free();
+  }
+  read_body();
 }
 
 void HttpConnection::read_next_part_of_upload() {
@@ -192,7 +195,7 @@ void HttpConnection::read_next_part_of_upload() {
     return write(std::move(reply));
   }
   upload_->bytes = bytes;
-  if (parser_->is_done()) return run();
+  if (parser_->is_done()) return run(server_->handle);
   if (!upload_->has_own_place) wait_for_peer();  // Connections that have been silent for longer are evicted first.
   const Instant now = RealClock().now();
   if (now >= upload_->deadline) return void(failed(beast::error::timeout));
@@ -234,14 +237,15 @@ bool HttpConnection::failed(beast::error_code error) {
   return true;
 }
 
-void HttpConnection::run() {
+// `handle` gets the whole request, or only the header of an upload. A refusal then ends the connection.
+void HttpConnection::run(const HttpServer::Handle& handle) {
   leave_waiting();
   auto& request = parser_->get();
-  keep_alive_ = request.keep_alive();
+  keep_alive_ = request.keep_alive() && parser_->is_done();
   head_ = request.method() == http::verb::head;
   version_ = request.version();
   stream_.next().expires_never();
-  server_->metrics.requests.add_owned();
+  if (!upload_) server_->metrics.requests.add_owned();
   AdminRequest admin;
   if (const auto wrong = take_request(request, admin)) {
     server_->metrics.bad_requests.add_owned();
@@ -272,16 +276,15 @@ void HttpConnection::run() {
   });
   // Until the answer, the timer above owns the connection. `done` must not: a handler may keep it on another thread,
   // long after the answer, and beyond the end of this loop.
-  server_->handle(std::move(admin),
-                  [weak = weak_from_this(), serial = serial_, &loop = server_->loop](AdminReply reply) {
-                    loop.post([weak, serial, reply = std::move(reply)]() mutable {
-                      const auto self = weak.lock();
-                      if (!self || self->serial_ != serial || !self->handling_) return;
-                      self->handling_ = false;
-                      self->server_->loop.cancel(std::exchange(self->limit_, 0));
-                      self->write(std::move(reply));
-                    });
-                  });
+  handle(std::move(admin), [weak = weak_from_this(), serial = serial_, &loop = server_->loop](AdminReply reply) {
+    loop.post([weak, serial, reply = std::move(reply)]() mutable {
+      const auto self = weak.lock();
+      if (!self || self->serial_ != serial || !self->handling_) return;
+      self->handling_ = false;
+      self->server_->loop.cancel(std::exchange(self->limit_, 0));
+      reply.status == HttpServer::kContinue ? self->begin_upload() : self->write(std::move(reply));
+    });
+  });
 }
 
 void HttpConnection::write(AdminReply reply) {

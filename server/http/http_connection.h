@@ -30,6 +30,7 @@ struct HttpServer::Impl : std::enable_shared_from_this<HttpServer::Impl> {
   size_t connections = 0;
   size_t places_of_uploads = 0;  // So many of `connections` do not count against their limit.
   std::optional<UploadAllowance> uploads;
+  Handle admit_upload;
   std::list<HttpConnection*> waiting;                    // those that we wait for; for longest first
   std::optional<boost::asio::ip::tcp::socket> newcomer;  // waits for a place; no other is accepted before it
   bool closed = false;
@@ -59,12 +60,13 @@ class HttpConnection : public std::enable_shared_from_this<HttpConnection> {
   bool lacks_tls(const AdminRequest& request) const;
   void read();
   void read_request();
+  void admit_body();
   void read_body();
   void begin_upload();
   void read_next_part_of_upload();
   void end_upload();
   bool failed(Error error);
-  void run();
+  void run(const HttpServer::Handle& handle);
   void write(AdminReply reply);
   void close();
 

@@ -56,7 +56,10 @@ HttpServer::HttpServer(EventLoop& loop, Handle handle, const NodeTls* tls, std::
 }
 HttpServer::~HttpServer() { close(); }
 
-void HttpServer::accept_uploads(MemoryBudget& budget) { impl_->uploads.emplace(budget); }
+void HttpServer::accept_uploads(MemoryBudget& budget, Handle admit) {
+  impl_->uploads.emplace(budget);
+  impl_->admit_upload = std::move(admit);
+}
 
 Result<void> HttpServer::listen(const std::string& address) {
   CAIRN_TRY_VOID(listen_on(impl_->acceptor, address));

@@ -38,7 +38,10 @@ class HttpServer {
   HttpServer(EventLoop& loop, Handle handle, const NodeTls* tls = nullptr,
              std::function<void(const std::string&)> warn = {});
   ~HttpServer();
-  void accept_uploads(MemoryBudget& budget);        // Without this call, they are requests like any other.
+  // `admit` gets the header of each upload, and answers with a refusal or with the status kContinue. Without this call,
+  // uploads are requests like any other.
+  void accept_uploads(MemoryBudget& budget, Handle admit);
+  static constexpr unsigned kContinue = 100;
   Result<void> listen(const std::string& address);  // kInUse
   uint16_t port() const;                            // that it listens on
   void close();

@@ -9,8 +9,8 @@
 
 namespace cairn::server {
 
-// An upload is a request that may be large and slow: a remote write of Prometheus. Its body arrives before its login is
-// checked, so only bytes that have really arrived count.
+// An upload is a request that may be large and slow: a remote write of Prometheus. Only the bytes that have arrived
+// count, because a sender may stall.
 //
 // Thread safety: the HTTP server's loop.
 class UploadAllowance {

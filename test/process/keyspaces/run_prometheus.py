@@ -91,6 +91,14 @@ def finish_write(sock, rest):
         return int(sock.recv(4096).split()[1])
 
 
+def strangers_send_no_body(workspace):
+    """A remote write without a valid login is refused at its header, so it takes neither memory nor a place from real senders."""
+    node = single(workspace, {"admin.token": TOKEN})
+    expect(begin_write(node, 14 << 20)[1] == 401, "a stranger may send a large body")
+    small = write_request([([("__name__", "small")], [(1, 1)])])
+    expect(ask(node.admin, "POST", PATH + "write", small, {**HEADERS, "Authorization": "Bearer " + TOKEN}).status == 204, "the sender is refused")
+
+
 def large_and_slow_writes(workspace):
     """A remote write may be large and slow, and other connections do not displace it. Other requests keep their limits."""
     node = single(workspace, {"memory.budget": "64MiB"})
@@ -262,6 +270,6 @@ def outage_on_a_slow_link(workspace):
 
 
 if __name__ == "__main__":
-    for check in (requests, large_and_slow_writes, searches_from_disk, needs_the_token, survives_kills, outage_on_a_slow_link):
+    for check in (requests, large_and_slow_writes, strangers_send_no_body, searches_from_disk, needs_the_token, survives_kills, outage_on_a_slow_link):
         RUNNER.check("prometheus_" + check.__name__, check)
     RUNNER.finish()
