@@ -187,6 +187,9 @@ class ScriptRun final : private lua::Host {
   std::string objection(const Invocation& command) {
     if (!command.known()) return "ERR Unknown Redis command called from script";
     if (!command.has_arity()) return "ERR Wrong number of args calling Redis command from script";
+    // A client cannot send such an argument. As the name of a field, it would make a row that no log entry can carry.
+    if (std::ranges::any_of(command.argv, [](std::string_view word) { return word.size() > kStringBytesMax; }))
+      return std::string(kStringTooLong);
     const uint64_t flags = command.flags();
     if ((flags & kNoScript) != 0) return "ERR This Redis command is not allowed from script";
     if (const std::optional<acl::Denial> denial = denial_of(command)) return deny(*denial);

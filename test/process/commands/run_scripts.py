@@ -99,6 +99,7 @@ def limits(workspace):
         for script, cause in (("local t = {} while true do t[#t + 1] = string.rep('x', 1e5) .. #t end", "memory"),
                               ("for i = 1, 9900 do redis.call('set', i, string.rep('x', 1e4)) end", "would write"),
                               ("for i = 1, 99 do redis.call('publish', 'c', string.rep('x', 1e6)) end", "messages"),
+                              ("return redis.call('hset', 'h', string.rep('x', 100 * 2^20), 1)", "exceeds maximum allowed size"),
                               ("local function f() return 1 + f() end f()", "stack overflow"), (" " * (5 << 20), "bytes")):
             reply = client("EVAL", script, 0)
             expect(isinstance(reply, Error) and cause in reply, "%.60s: %r" % (script, reply))
