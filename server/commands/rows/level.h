@@ -17,6 +17,8 @@ inline constexpr uint32_t kStoredSettingsLevel = 34;
 inline constexpr uint32_t kGeneratedSecretLevel = 34;
 inline constexpr uint32_t kClusterPauseLevel = 34;
 inline constexpr uint32_t kPrimaryZoneLevel = 34;
+inline constexpr uint32_t kExactExportsLevel = 34;
+inline constexpr uint32_t kOutgrownKeyspacesLevel = 34;
 
 inline constexpr uint32_t kBuildLevel = 34;  // This build knows all levels up to this one.
 

@@ -8,6 +8,7 @@
 #include "server/commands/dump/dump.h"
 #include "server/commands/dump/rdb.h"
 #include "server/commands/import.h"
+#include "server/commands/rows/level_message.h"
 #include "server/coordination/cut/consistent_cut_coordinator.h"
 #include "server/coordination/cut/export_gaps.h"
 #include "server/coordination/cut/export_precheck.h"
@@ -36,6 +37,10 @@ class RdbExports::Export : public std::enable_shared_from_this<Export> {
         page_request_{std::string(dialect_.name), true, 0, all.node_.options.export_page_bytes} {}
 
   void begin() {
+    // A node of 0.33 that reads a page for these servers does not notice the items that they would crash on.
+    if ((dialect_.name.starts_with("valkey-9") || dialect_.name == "redis-8" || dialect_.name == "redis-8.8") &&
+        all_.node_.level() < kExactExportsLevel)
+      return fail(needs_level(fmt::format("an export for {}", dialect_.name), kExactExportsLevel));
     const auto taken = [weak = weak_from_this(), &cuts = all_.cuts_](Result<Cut> cut) {
       const auto self = weak.lock();
       if (!self) return cut ? cuts.release(cut->id) : void();
