@@ -26,6 +26,8 @@ constexpr auto kGatedFeatures = std::to_array<GatedFeature>({
     {kGeneratedSecretLevel, "a password also closes the peer port of nodes without `peer.secret`"},
     {kClusterPauseLevel, "CLIENT PAUSE pauses the cluster"},
     {kPrimaryZoneLevel, "keyspaces follow the cluster's [primary zone](../operating/two-data-centers.md)"},
+    {kExactExportsLevel, "exports for Redis 8.8 and Valkey 9"},
+    {kOutgrownKeyspacesLevel, "a small keyspace merges when a transaction is too large for several ranges"},
 });
 static_assert(std::ranges::is_sorted(kGatedFeatures, {}, &GatedFeature::level));
 static_assert(kGatedFeatures.back().level == kBuildLevel);

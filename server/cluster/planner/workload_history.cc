@@ -17,6 +17,10 @@ constexpr ptrdiff_t kMostlySecondsMin = 3;
 // A merge that comes later than this is not attributed to crossing commands.
 constexpr Duration kMergeTakesAtMost = 15 * kSecond;
 
+// A queue whose script is too large for a transaction stands still, so it has too few commands to cause a merge. The
+// refusal itself counts for this long, which covers the pause between two attempts of a worker.
+constexpr Duration kRefusalCountsFor = 60 * kSecond;
+
 // Writes are steady if nearly each of the last thirty seconds had so many that they can share log entries.
 constexpr size_t kHistorySeconds = 30;
 constexpr ptrdiff_t kSteadySecondsMin = 25;
@@ -31,6 +35,11 @@ void WorkloadHistory::record_traffic_sample(const std::map<KeyspaceId, Second>& 
   for (const auto& [keyspace, second] : seconds)
     add_sample_to_history(histories_.try_emplace(keyspace, History{.began = now, .calm_since = now}).first->second,
                           second, now);
+}
+
+void WorkloadHistory::note_refused_transaction(KeyspaceId keyspace, Instant now) {
+  const auto found = histories_.find(keyspace);
+  if (found != histories_.end()) found->second.refused_at = found->second.crossed_at = now;
 }
 
 void WorkloadHistory::add_sample_to_history(History& history, const Second& second, Instant now) {
@@ -118,7 +127,7 @@ WorkloadHistory::Verdict WorkloadHistory::classify_workload(KeyspaceId keyspace,
                              (known_as_multi_slot && within(history.began, settings.settle_time)),
                   .split_is_costly = within(history.costly_at, settings.split_load_time) ||
                                      within(history.split_undone_at, settings.settle_time),
-                  .mostly_crosses = is_mostly_multi_slot(history),
+                  .mostly_crosses = is_mostly_multi_slot(history) || within(history.refused_at, kRefusalCountsFor),
                   .steady_writes = std::ranges::count_if(history.seconds, writes) >= kSteadySecondsMin,
                   .peak_load = std::ranges::max(history.seconds, {}, &Counts::load).load,
                   .keeps_crossing = count_seconds_of_frequent_crossing(history, kHistorySeconds) >= kSteadySecondsMin},

@@ -32,6 +32,8 @@ class WorkloadHistory {
 
   // Records one second of traffic. Keyspaces that `seconds` lacks are forgotten.
   void record_traffic_sample(const std::map<KeyspaceId, Second>& seconds, Instant now);
+  // A transaction of the keyspace was too large for several ranges, although a single range would run it.
+  void note_refused_transaction(KeyspaceId keyspace, Instant now);
 
   // Classifies the keyspace's workload. `known_as_multi_slot` says that the cluster's metadata lists the keyspace as
   // having commands on several slots. That is trusted until this node has watched the keyspace for the settle time, so
@@ -50,7 +52,7 @@ class WorkloadHistory {
   struct History {
     Instant began = 0;
     std::deque<Counts> seconds = {};  // The newest one is first.
-    std::optional<Instant> crossed_at = {}, costly_at = {}, too_large_at = {};
+    std::optional<Instant> crossed_at = {}, costly_at = {}, too_large_at = {}, refused_at = {};
     std::string prefix = {};
     size_t ranges = 0;
     bool has_split = false;

@@ -63,7 +63,8 @@ void fields(auto& io, ClientPlace& place) { io(place.node, place.zone); }
 
 void fields(auto& io, RangeFactsFrame& f) {
   // Optional fields are positional, so a later one forces all earlier ones to be written.
-  const bool has_clients = f.loop_is_full || !ranges_that_have(f.ranges, &RangeFacts::clients).empty();
+  const bool has_clients =
+      !f.outgrown.empty() || f.loop_is_full || !ranges_that_have(f.ranges, &RangeFacts::clients).empty();
   const bool has_machine = has_clients || !f.machine.empty();
   const bool has_mixes =
       has_machine || !f.transactions.empty() || !ranges_that_have(f.ranges, &RangeFacts::mix).empty();
@@ -78,6 +79,9 @@ void fields(auto& io, RangeFactsFrame& f) {
   if (!io.continues(has_clients)) return;
   io(as_fixed(f.loop_is_full));
   member_of_some_ranges(io, f.ranges, &RangeFacts::clients);
+  if (!io.continues(!f.outgrown.empty())) return;
+  io.list(f.outgrown, [&](KeyspaceId& keyspace) { io(keyspace.value); });
+  io.require(f.outgrown.size() <= kListMax);
 }
 std::string RangeFactsFrame::encode() const { return to_bytes(*this); }
 std::optional<RangeFactsFrame> RangeFactsFrame::decode(std::string_view frame) {

@@ -6,6 +6,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "base/types.h"
 
@@ -56,8 +57,9 @@ struct RangeFactsFrame {
   FactsByRange ranges;  // The ranges whose facts have changed, and now and then all that the sender leads.
   // The sender's counts of transactions, which the leader of each range adds to the range's load.
   TransactionTallies transactions = {};
-  std::string machine = {};   // The sender's machine.
-  bool loop_is_full = false;  // See LoopRelief.
+  std::string machine = {};               // The sender's machine.
+  bool loop_is_full = false;              // See LoopRelief.
+  std::vector<KeyspaceId> outgrown = {};  // The sender has just refused a transaction in each of them as too large.
   std::string encode() const;
   static std::optional<RangeFactsFrame> decode(std::string_view frame);
 };

@@ -46,6 +46,8 @@ constexpr std::string_view kReadsTooMuch =
 constexpr std::string_view kWritesTooMuch =
     "-ERR a transaction across ranges may write 41943040 bytes or 500000 rows in one range: give its keys one {tag}; "
     "nothing was changed\r\n";
+static_assert(kTooManyKeys.starts_with(kTooLargeAcrossRanges) && kReadsTooMuch.starts_with(kTooLargeAcrossRanges) &&
+              kWritesTooMuch.starts_with(kTooLargeAcrossRanges));
 constexpr std::string_view kTooFewCopies =
     "-CLUSTERDOWN a range of the transaction did not reach its durability; the command was not applied\r\n";
 

@@ -20,6 +20,9 @@ namespace cairn::server {
 // locks.
 inline constexpr Duration kAttemptsFor = 120 * kSecond;
 
+// The errors of all transactions that would fit into a single range begin with this.
+inline constexpr std::string_view kTooLargeAcrossRanges = "-ERR a transaction across ranges may ";
+
 // The callbacks of its unanswered requests keep an attempt alive. Thread safety: on the range loop.
 class TransactionAttempt : public std::enable_shared_from_this<TransactionAttempt> {
  public:

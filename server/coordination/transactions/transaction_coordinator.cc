@@ -284,6 +284,8 @@ void TransactionCoordinator::on_done(TransactionBatch batch, BatchResult result)
 
 void TransactionCoordinator::on_failed(TransactionBatch batch, std::string_view error) {
   if (batch.origin) return router_.deliver(batch.origin->target, error == kShuttingDown ? kBatchReturned : error);
+  if (error.starts_with(kTooLargeAcrossRanges) && node_.level() >= kOutgrownKeyspacesLevel)
+    outgrown_.insert(batch.keyspace());
   end_batch_of_session(batch.first().target().id);
   for (const PendingTransaction& member : batch.members) deliver(member, error);
 }

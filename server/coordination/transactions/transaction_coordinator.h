@@ -39,6 +39,8 @@ class TransactionCoordinator final : DataPlanePart, private TransactionGroups::O
 
   // Returns how many transactions have begun in each range since the last call, for the reports to the planner.
   TransactionTallies take_tallies() { return std::exchange(tallies_, {}); }
+  // Returns the keyspaces in which a transaction was too large for several ranges since the last call.
+  std::set<KeyspaceId> take_outgrown_keyspaces() { return std::exchange(outgrown_, {}); }
 
   void end_turn() { groups_.end_turn(); }
   void tick();
@@ -79,6 +81,7 @@ class TransactionCoordinator final : DataPlanePart, private TransactionGroups::O
   TransactionGroups groups_{*this, *this, ranges_, router_, hub_, audience_};
   std::map<uint64_t, Line> lines_;  // The map's key is the session.
   TransactionTallies tallies_;
+  std::set<KeyspaceId> outgrown_;
   Instant keepalive_at_ = 0;
   bool stopped_ = false;
 };

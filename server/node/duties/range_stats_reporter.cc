@@ -63,6 +63,7 @@ void RangeStatsReporter::tick(Instant now) {
   if (now >= tally_at_) {
     tally_at_ = now + kTallyEvery;
     frame.transactions = take_transaction_counts();
+    std::ranges::copy(data_plane_.transactions().take_outgrown_keyspaces(), std::back_inserter(frame.outgrown));
   }
   for (Replica* replica : data_plane_.ranges().replicas_to_tick()) {
     if (replica->range() != kSystemRange && replica->leads()) measure_and_collect_changes(*replica, now, frame.ranges);
@@ -77,7 +78,7 @@ void RangeStatsReporter::tick(Instant now) {
     for (const auto& [range, known] : measured_) frame.ranges.emplace_hint(frame.ranges.end(), range, known.told);
     std::erase_if(facts_, [&](const auto& entry) { return !data_plane_.ranges().map().has(entry.first); });
   }
-  if (all || !frame.ranges.empty() || !frame.transactions.empty()) {
+  if (all || !frame.ranges.empty() || !frame.transactions.empty() || !frame.outgrown.empty()) {
     data_plane_.send_to_all(frame.encode());
     store_report(state_.identity.node, std::move(frame));
   }
@@ -203,6 +204,7 @@ void RangeStatsReporter::on_frame(NodeId from, std::string_view frame) {
 
 void RangeStatsReporter::store_report(NodeId from, RangeFactsFrame frame) {
   add_transactions_to_range_load(from, frame.transactions);
+  for (const KeyspaceId keyspace : frame.outgrown) traffic_.note_refused_transaction(keyspace, loop_.now());
   ++version_;
   locations_[from] = {std::move(frame.zone), std::move(frame.machine), frame.loop_is_full};
   for (auto& [range, facts] : frame.ranges) {

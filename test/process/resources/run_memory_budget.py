@@ -126,18 +126,34 @@ def direct_reads(workspace, prefix):
         wait_for(lambda: direct_share(False) == 0, "the end of direct reads", 60)
 
 
+MOVE_DUE_JOBS = """local due = redis.call('ZRANGE', KEYS[1], '-inf', '+inf', 'BYSCORE')
+    redis.call('ZREMRANGEBYRANK', KEYS[1], 0, #due - 1)
+    for first = 1, #due, 100 do redis.call('RPUSH', KEYS[2], unpack(due, first, math.min(first + 99, #due))) end
+    return #due"""
+
+
+def backlog_without_a_tag(workspace):
+    """With Laravel's default names the script is too large for two ranges. They merge, although its worker tries only now and then."""
+    node, noise = Cluster(workspace.path, 3, {"memory.budget": "1GiB", "cluster.ranges": None}).start().nodes[1], random.Random(1)
+    with node.client_connection(240) as client:
+        for _ in range(60):
+            client("ZADD", "queues:default:delayed", *(word for _ in range(200) for word in (1, noise.randbytes(2000).hex())))
+
+        def move():
+            return client("EVAL", MOVE_DUE_JOBS, 2, "queues:default:delayed", "queues:default")
+        expect("across ranges" in str(move()), "the script fits into a transaction")
+        wait_for(lambda: move() == 12_000, "a successful attempt", 120, 3)
+        expect(client("LLEN", "queues:default") == 12_000, "jobs are missing")
+
+
 def backlog_of_jobs(workspace, jobs):
     """One script moves all due jobs of 4 KB into a queue, as Laravel does before each pop."""
-    script = """local due = redis.call('ZRANGE', KEYS[1], '-inf', '+inf', 'BYSCORE')
-        redis.call('ZREMRANGEBYRANK', KEYS[1], 0, #due - 1)
-        for first = 1, #due, 100 do redis.call('RPUSH', KEYS[2], unpack(due, first, math.min(first + 99, #due))) end
-        return #due"""
     node, noise = Cluster(workspace.path, 1, {"memory.budget": "2GiB"}).start().nodes[0], random.Random(1)
     with node.client_connection(240) as client:
         for first in range(0, jobs, 200):
             client("ZADD", "{mail}:delayed", *(word for _ in range(200) for word in (1, noise.randbytes(2000).hex())))
         client("RPUSH", "{mail}", "an earlier job")
-        reply = client("EVAL", script, 2, "{mail}:delayed", "{mail}")
+        reply = client("EVAL", MOVE_DUE_JOBS, 2, "{mail}:delayed", "{mail}")
         expect(reply == jobs and client("LLEN", "{mail}") == jobs + 1, "the script answers %r" % reply)
     print("  peak: %.0f MiB" % peak_mib(node))
     expect(peak_mib(node) < 1.25 * 2048, "the node has taken %.0f MiB" % peak_mib(node))
@@ -196,6 +212,7 @@ def main():
     runner.check("memory_direct_reads", lambda workspace: direct_reads(workspace, []))
     runner.check("memory_direct_reads_by_aio", lambda workspace: direct_reads(workspace, without_uring))
     runner.check("memory_backlog_of_jobs", lambda workspace: backlog_of_jobs(workspace, runner.rounds(18_000, 62_000)))
+    runner.check("memory_backlog_without_a_tag", backlog_without_a_tag)
     runner.check("memory_many_keys_in_a_transaction", lambda workspace: many_keys_in_a_transaction(workspace, runner.rounds(520_000, 1_000_000)))
     runner.check("memory_small_node_in_a_transaction", small_node_in_a_transaction)
     runner.finish()

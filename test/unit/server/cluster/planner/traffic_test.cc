@@ -294,6 +294,11 @@ TEST_CASE("a keyspace counts as cross-range by its last five seconds of commands
   const sharding::Traffic later = after(70, 1000, 0);
   CHECK((later.crosses && !later.split_is_costly));
   CHECK(!after(3600, 1000, 0, true).crosses);
+  const RangeFactsFrame refusal{.zone = {}, .ranges = {}, .outgrown = {KeyspaceId{}}};
+  watch.note_refused_transaction(RangeFactsFrame::decode(refusal.encode()).value().outgrown.at(0), now);
+  CHECK(after(59, 0, 0).mostly_crosses);
+  const sharding::Traffic after_refusal = after(1, 0, 0);
+  CHECK((after_refusal.crosses && !after_refusal.mostly_crosses));
 }
 
 TEST_CASE("after cross-range commands have undone a split, load causes no split during the settle time", "[traffic]") {
