@@ -42,6 +42,17 @@ SharedSelectors cached_caller_acl_selectors(const ScriptCall& call) {
              std::make_shared<const std::vector<acl::Selector>>(acl::decode_selectors(call.rights.selectors));
 }
 
+// No client can send more than this. Such a field name or stream entry would make a row that no log entry can carry.
+std::string_view size_error(Argv argv) {
+  constexpr size_t kScriptedCommandBytesMax = size_t{64} << 20U;
+  size_t bytes = 0;
+  for (const std::string_view word : argv) {
+    if (word.size() > kStringBytesMax) return kStringTooLong;
+    bytes += word.size();
+  }
+  return bytes > kScriptedCommandBytesMax ? "ERR a command in a script may have 67108864 bytes" : "";
+}
+
 class ScriptRun final : private lua::Host {
  public:
   ScriptRun(EvalContext& ctx, const ScriptCall& call)
@@ -187,9 +198,7 @@ class ScriptRun final : private lua::Host {
   std::string objection(const Invocation& command) {
     if (!command.known()) return "ERR Unknown Redis command called from script";
     if (!command.has_arity()) return "ERR Wrong number of args calling Redis command from script";
-    // A client cannot send such an argument. As the name of a field, it would make a row that no log entry can carry.
-    if (std::ranges::any_of(command.argv, [](std::string_view word) { return word.size() > kStringBytesMax; }))
-      return std::string(kStringTooLong);
+    if (const std::string_view error = size_error(command.argv); !error.empty()) return std::string(error);
     const uint64_t flags = command.flags();
     if ((flags & kNoScript) != 0) return "ERR This Redis command is not allowed from script";
     if (const std::optional<acl::Denial> denial = denial_of(command)) return deny(*denial);

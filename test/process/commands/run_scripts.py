@@ -100,6 +100,7 @@ def limits(workspace):
                               ("for i = 1, 9900 do redis.call('set', i, string.rep('x', 1e4)) end", "would write"),
                               ("for i = 1, 99 do redis.call('publish', 'c', string.rep('x', 1e6)) end", "messages"),
                               ("return redis.call('hset', 'h', string.rep('x', 100 * 2^20), 1)", "exceeds maximum allowed size"),
+                              ("local s = string.rep('x', 22 * 2^20) return redis.call('xadd', 's', '*', 'a', s, 'b', s, 'c', s, 'd', s)", "may have"),
                               ("local function f() return 1 + f() end f()", "stack overflow"), (" " * (5 << 20), "bytes")):
             reply = client("EVAL", script, 0)
             expect(isinstance(reply, Error) and cause in reply, "%.60s: %r" % (script, reply))
