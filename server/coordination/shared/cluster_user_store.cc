@@ -21,6 +21,8 @@ namespace {
 constexpr Duration kLeaseTick = 100 * kMillisecond;
 constexpr Duration kStaleAfter = kSecond;
 constexpr Duration kLoginConfirmedWithin = 2 * kSecond;
+// The node that has made the closing change first waits twice for the lease of each dead node.
+constexpr Duration kConfirmationsRecordedWithin = 6 * kSecond;
 constexpr Duration kLeaseKeptFor = 60 * kSecond;  // The lease is renewed for this long after the last command.
 
 // A node that the operator has declared lost is left out, because it will never confirm anything.
@@ -188,7 +190,8 @@ void ClusterUserStore::doubt_logins_if_late() {
 }
 
 // A node that was away during the closing change confirms it by itself. It first leaves time for the node that made the
-// change, which records all other confirmations in one write.
+// change, which records all other confirmations in one write. If a healthy node got ahead of that write, the other
+// healthy ones would take themselves for late.
 void ClusterUserStore::confirm_own_users() {
   const auto is_due = [this] {
     const OpenNodes open = open_nodes();
@@ -196,7 +199,8 @@ void ClusterUserStore::confirm_own_users() {
   };
   if (confirming_ || !is_due()) return;
   confirming_ = true;
-  loop_.run_after(kLoginConfirmedWithin, [this, is_due] {
+  const bool is_late = late_for_version_ == open_nodes().users_version;
+  loop_.run_after(is_late ? kLoginConfirmedWithin : kConfirmationsRecordedWithin, [this, is_due] {
     confirming_ = is_due();
     if (!confirming_) return;
     record_confirmations({node_.identity.node}, hub_.users.table()->version(), [this](std::string_view /*reply*/) {

@@ -130,6 +130,8 @@ def while_a_node_is_down(workspace):
     first, absent = cluster.nodes[0], cluster.nodes[4]
     wait_for_secret(cluster.nodes)
     absent.kill()
+    applications = [node.client_connection() for node in cluster.nodes[:4]]
+    expect(all(client("PING") == b"PONG" for client in applications), "PING")
     with first.client_connection() as client:
         wait_for(lambda: "has not confirmed" in str(client("CONFIG", "SET", "requirepass", SECRET)), "the reply that names the absent node")
     expect_closed(workspace, cluster.nodes[1], guarded_operations(first), "serving")
@@ -137,6 +139,7 @@ def while_a_node_is_down(workspace):
     with absent.client_connection() as client:
         expect(str(client("GET", "card")).startswith("NOAUTH"), "the node that was down needs no password")
     expect_closed(workspace, absent, guarded_operations(first), "returned")
+    expect(all(client("GET", "card") is None for client in applications), "a healthy node has logged its clients out")
 
 
 def replaced_and_removed(workspace):
