@@ -41,6 +41,8 @@ int mkdir_without_umask(const char* path) {
 std::optional<gid_t> group_that_may_write(const std::string& directory) {
   struct stat status {};
   if (::stat(directory.c_str(), &status) != 0 || (status.st_mode & S_IWGRP) == 0) return std::nullopt;
+  // A directory for everybody, like /tmp, says nothing about its group.
+  if ((status.st_mode & S_IWOTH) != 0 && (status.st_mode & S_ISGID) == 0) return std::nullopt;
   return status.st_gid;
 }
 

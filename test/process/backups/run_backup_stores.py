@@ -308,9 +308,9 @@ def foreign_names(workspace):
 def different_user_ids(workspace):
     """Nodes with different user ids and the umask of the service share a directory of their group, and are told if they cannot."""
     need_root("other user ids")
-    group, stores = 60000, {"inherits": 0o2770, "plain": 0o770, "open": 0o757}
+    group, stores = 60000, {"inherits": 0o2770, "plain": 0o770, "open": 0o777}
     for name, mode in stores.items():
-        os.chown(workspace.sub(name), 0, group + (name == "open"))
+        os.chown(workspace.sub(name), 0, group)
         os.chmod(workspace.sub(name), mode)
     os.chmod(workspace.path, 0o755)
     binary = shutil.copy(BINARY, workspace.path)  # The build directory may be closed to other users.
