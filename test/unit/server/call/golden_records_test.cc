@@ -82,6 +82,8 @@ TEST_CASE("the reports on ranges have their golden bytes, and damaged ones are d
     f.ranges.at({2}).clients = {{}, "east"};
   });
   golden.add("facts/all", all);
+  all.outgrown = {KeyspaceId{}, KeyspaceId{341}};
+  golden.add("facts/outgrown", all);
 
   golden.add("report-request", ReportRequestFrame{301, {2}});
   golden.add("report-request/denials", ReportRequestFrame{301, {2}, true});
