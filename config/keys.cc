@@ -192,7 +192,8 @@ constexpr KeySpec kKeys[] = {
      "with bounded: how long a follower serves reads after it last heard from its leader", NUMBER(followers.staleness),
      kMillisecond, 3600 * kSecond, kCluster},
     {"cluster.lease_reads", KeyKind::kBool, "true | false",
-     "lets a leader answer reads under its lease; false confirms every read with a quorum, which relies on no clock",
+     "lets a leader answer reads without a quorum; this saves a round trip, but a paused machine can return stale "
+     "values",
      NUMBER(node.failures.lease_reads), 0, 1, kCluster},
     {"cluster.machine", KeyKind::kText, "a name of at most 255 bytes",
      "machine that this node shares with others; the replicas of a range go to different ones", TEXT(node.machine)},

@@ -21,7 +21,7 @@ struct MoveLimits {
 struct FailureSettings {
   // How long a node is distrusted after a slow or broken link. Each recurrence doubles the time.
   Duration probation_time = 5 * kSecond;
-  bool lease_reads = true;          // False: a leader confirms every read with a quorum, and relies on no clock.
+  bool lease_reads = false;         // True: a leader answers reads without a quorum, and so relies on its clock.
   Duration follower_staleness = 0;  // Reads on followers may be this old. 0: they are linearizable.
 };
 

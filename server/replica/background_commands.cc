@@ -201,15 +201,21 @@ void BackgroundCommands::pin_rows_and_evaluate(WaitingCommand& waiting) {
       std::move(waiting.state.turn));
   replica_.metrics.evaluations.add_owned();
   const Validated* validated = find_validated(waiting);
-  if (waiting.only_reads && (validated == nullptr || validated->pin_is_complete) &&
-      replica_.free_reads < kFreeReadsMax && replica_.may_read_by_lease(replica_.loop.now()))
-    return read_without_holding_keys(waiting);
-  run_background_step(waiting);
+  if (!waiting.only_reads || (validated != nullptr && !validated->pin_is_complete)) return run_background_step(waiting);
+  if (replica_.may_read_by_lease(replica_.loop.now())) return read_without_holding_keys(waiting);
+  // The keys are held for one read round, and not for the whole evaluation. The command may start again meanwhile.
+  batches_.after_round([this, id = waiting.id, pinned = std::weak_ptr(waiting.detached)] {
+    WaitingCommand* confirmed = queues_.find(id);
+    if (confirmed == nullptr || !confirmed->detached || confirmed->detached != pinned.lock()) return;
+    runner_.begin_turn();
+    read_without_holding_keys(*confirmed);
+  });
 }
 
-// Runs a long read without holding its keys. The lease was valid when the rows were pinned, so the reply is
+// Runs a long read without holding its keys. This node is known to have led when the rows were pinned, so the reply is
 // linearizable at that moment, regardless of later writes or leaders.
 void BackgroundCommands::read_without_holding_keys(WaitingCommand& waiting) {
+  if (replica_.free_reads >= kFreeReadsMax) return run_background_step(waiting);
   ++replica_.free_reads;
   const auto done = [&host = replica_.host, &replica = replica_, alive = replica_.life.watch(),
                      target = waiting.command.target()](const std::shared_ptr<DetachedCommand>& command) {

@@ -147,6 +147,7 @@ ReplyDelivery CommandRunner::defer(const CommandCall& call, RespWriter& reply, O
 }
 
 bool CommandRunner::read_at_once(const CommandCall& call, RespWriter& reply) {
+  if (!replica_.may_read_at_once()) return false;  // The evaluation would be in vain.
   begin_turn();
   if (queues_.conflicts(call) || participant_.holds_back(call, nullptr)) return false;
   const size_t reply_start = reply.size();

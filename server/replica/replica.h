@@ -76,6 +76,7 @@ class Replica final : private LogDriverOwner {
   bool admits(const ReplyTarget& target, Term term, uint64_t floor) {
     return term == core().term() && state_.write_receipts.admit(target.node, target.id, floor);
   }
+  bool may_read_at_once() const { return state_.may_read_at_once(); }
   // Of a command that only reads. Requires leads(). True: the reply, which had nothing to wait for, was appended.
   // False: nothing was, and the command leaves no trace.
   bool read_at_once(const CommandCall& call, RespWriter& reply);

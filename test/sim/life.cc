@@ -143,7 +143,7 @@ class Life {
       // In most lives the links rest soon after their use, and in some even while they are used.
       if (r.chance(0.8)) o.link.awake_for = r.below(4) * 100 * kMillisecond;
     }
-    o.failures.lease_reads = aim.choose("lease-reads", world_.generator("reads").chance(0.75));
+    o.failures.lease_reads = aim.choose("lease-reads", world_.generator("reads").chance(0.25));
     mixed_promises_ = aim.choose("mixed-promises", r.chance(0.3));
     if (with_key_moves()) choose_application_for_key_moves(o);
     choice_ = ProtocolChoice::draw(application_, nodes, r, aim);

@@ -167,7 +167,7 @@ void Nemesis::vote_left(SimMachine& machine) {
 }
 
 // The host pauses the virtual machine of a leader, which stops its monotonic clock. A `hidden` pause stops the wall
-// clock too, which only a node with cluster.lease_reads: false has to survive. The machine hears of its peers a little
+// clock too, which a node with cluster.lease_reads: true need not survive. The machine hears of its peers a little
 // later than of its clients, as a kernel may report sockets in any order.
 bool Nemesis::pause_by_host(bool hidden) {
   SimMachine* paused = leader_machine();
@@ -432,6 +432,7 @@ std::vector<Nemesis::Kind> Nemesis::all_kinds() {
   });
   add("27 clock freeze", "clock", [this] {
     SimMachine& m = any();
+    if (m.options().failures.lease_reads) return false;  // A frozen wall clock would hide a pause by the host.
     m.clock().freeze_wall(true);
     for_a_while(3 * kSecond, [&m] { m.clock().freeze_wall(false); });
     return true;

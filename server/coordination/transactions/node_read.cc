@@ -174,6 +174,9 @@ std::optional<ReadKeysAnswer> NodeRead::read_at_once() {
   const auto is_confirmed = [&](const Range& range) {
     return range.reads->is_confirmed(range.pass.seen_batch, call_.target);
   };
+  const std::string_view key = request_.keys.front();
+  const Replica* first = host_.ranges.find_replica_for_key({call_.place.keyspace, sharding::key_slot(key)}, key);
+  if (first != nullptr && !first->may_read_at_once()) return std::nullopt;
   if (make_pass() != Progress::kRead || !std::ranges::all_of(ranges_, is_confirmed)) return std::nullopt;
   return std::move(answer_);
 }

@@ -100,6 +100,11 @@ void ProposalBatcher::count_open_batch() {
   replica_.metrics.pending_bytes += counted_open_bytes_;
 }
 
+uint64_t ProposalBatcher::open_round() {
+  if (round_ <= closed_round_ && !CAIRN_PLANTED("uncommitted-read")) round_ = ++replica_.last_round;
+  return round_;
+}
+
 // Decides what the reply of a command without effects waits for.
 ReplyDelivery ProposalBatcher::settle_read(const CommandCall& call, RespWriter& reply, size_t reply_start,
                                            uint64_t order, uint64_t seen_batch, Notices notices) {
@@ -110,8 +115,7 @@ ReplyDelivery ProposalBatcher::settle_read(const CommandCall& call, RespWriter& 
   // read.
   replica_.served_at = replica_.loop.now();
   const bool leased = replica_.may_read_by_lease(replica_.served_at);
-  if (!leased && round_ <= closed_round_ && !CAIRN_PLANTED("uncommitted-read")) round_ = ++replica_.last_round;
-  uint64_t round = leased ? 0 : round_;
+  uint64_t round = leased ? 0 : open_round();
   if (!notices.empty()) send_notices_if_only_stats(call, notices);
   if (!notices.empty()) {  // Notices are sent under the same conditions as the reply.
     const HeldNotices& held = append_notices_to_outbox({seen_batch, round, call.target.node, std::move(notices)});
@@ -327,6 +331,11 @@ void ProposalBatcher::round_done(uint64_t round) {
   gate_.confirm_round(round);
   send_committed_notices();
   gate_.release_confirmed_reads();
+  while (!life_.over() && !after_round_.empty() && after_round_.front().first <= round) {
+    Task task = std::move(after_round_.front().second);
+    after_round_.pop_front();
+    task();
+  }
 }
 
 uint64_t ProposalBatcher::newest() const {

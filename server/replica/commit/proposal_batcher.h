@@ -75,6 +75,8 @@ class ProposalBatcher {
   // The tablet has the entry up to byte `payload_offset` of its payload. SIZE_MAX: it has the whole entry.
   void record_apply_progress(LogIndex index, size_t payload_offset);
   void round_done(uint64_t round);
+  // Runs the task once a quorum has confirmed that this node still leads now. Requires: begin_turn() was called.
+  void after_round(Task task) { after_round_.emplace_back(open_round(), std::move(task)); }
 
   uint64_t done() const { return done_; }  // The newest committed batch.
   uint64_t newest() const;                // The newest batch with effects, proposed or not. 0: all batches are applied.
@@ -85,6 +87,7 @@ class ProposalBatcher {
 
  private:
   void count_open_batch();
+  uint64_t open_round();  // Returns a read round that has not begun yet, and is asked for at the end of this turn.
 
   struct Proposed {
     uint64_t number = 0;
@@ -130,6 +133,7 @@ class ProposalBatcher {
   size_t counted_open_bytes_ = 0;  // The part of the open batch that ReplicaMetrics::pending_bytes includes.
   uint64_t done_ = 0, applied_ = 0;
   std::multimap<uint64_t, Task> after_;
+  LazyQueue<std::pair<uint64_t, Task>> after_round_;
   uint64_t watched_batch_ = 0;  // The value of done_ when stalled() last saw progress.
   Instant watched_since_ = 0;
   // The check of leadership (read round) to ask for at the end of this event loop iteration, or 0.

@@ -40,6 +40,8 @@ struct ReplicaState {
   // Whether no other leader can exist at `now`, and whether a read may rely on that without asking a quorum.
   bool has_lease(Instant now) const { return core().may_serve(std::max(now, host.leases_void_until(false))); }
   bool may_read_by_lease(Instant now) const { return core().may_serve(std::max(now, host.leases_void_until(true))); }
+  // False: a read certainly has to wait for a quorum. This does not ask the clock, so true promises nothing.
+  bool may_read_at_once() const { return may_read_by_lease(served_at); }
   void touch() const { host.schedule_replica(self); }
   // These functions note a step of the call, if it is traced.
   void trace(const ReplyTarget& target, const consensus::ProtocolEvent& event) const {

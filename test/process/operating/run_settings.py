@@ -77,21 +77,21 @@ def differences(workspace):
     """The status names files that disagree and values of one node. A reload does not bring back what a stored value has replaced."""
     cluster = Cluster(workspace.path, 3, SMALL)
     first, second, third = cluster.nodes
-    third.flags.append("--cluster.lease_reads=false")
+    third.flags.append("--cluster.lease_reads=true")
     cluster.start()
-    wait_for(lambda: messages(first).get("setting_differs", "").startswith("cluster.lease_reads is false on node"), "the difference")
+    wait_for(lambda: messages(first).get("setting_differs", "").startswith("cluster.lease_reads is true on node"), "the difference")
     with second.client_connection() as client:
-        expect(client("CONFIG", "SET", "cluster.lease_reads", "true", "maxclients", "500") == b"OK", "CONFIG SET")
+        expect(client("CONFIG", "SET", "cluster.lease_reads", "false", "maxclients", "500") == b"OK", "CONFIG SET")
         expect(client.pipeline([("MULTI",), ("CONFIG", "SET", "timeout", "700"), ("EXEC",)])[-1] == [b"OK"], "CONFIG SET in MULTI")
     wait_for(lambda: settings_of(first)["client.idle_timeout"]["origin"] == "cluster", "the setting of the transaction")
-    wait_for(lambda: "flag --cluster.lease_reads says false" in messages(first).get("setting_overruled", ""), "the flag that disagrees")
+    wait_for(lambda: "flag --cluster.lease_reads says true" in messages(first).get("setting_overruled", ""), "the flag that disagrees")
     expect("setting_differs" not in messages(first), messages(first))
     cairnd_at(third, "config", "set", "client.max=600", "--node", json.loads(http_get(third.admin, "/v1/cluster"))["node"])
     expect([settings_of(node)["client.max"]["value"] for node in cluster.nodes] == [500, 500, 600], "--node has changed other nodes")
     wait_for(lambda: "client.max is 600" in messages(first).get("setting_not_stored", ""), "the value of one node")
     third.process.send_signal(signal.SIGHUP)
     wait_for(lambda: settings_of(third)["client.max"]["value"] == 500, "the stored value after a reload")
-    expect(settings_of(third)["cluster.lease_reads"]["value"] is True, "the reload has brought the flag back")
+    expect(settings_of(third)["cluster.lease_reads"]["value"] is False, "the reload has brought the flag back")
 
     wrong = call(first, {}, "PATCH", "/v1/config", {"client.max": 9, "client.mode": "standalone", "cluster.redirect": "always"})
     expect(wrong.status == 400 and settings_of(second)["client.max"]["value"] == 500, wrong.body)

@@ -26,7 +26,7 @@ TEST_CASE("only a change of the distance between the two clocks counts as a jump
 }
 
 TEST_CASE("a leader answers no read by its lease after its wall clock has jumped") {
-  TestCluster cluster;
+  TestCluster cluster([](size_t, server::NodeOptions& options) { options.failures.lease_reads = true; });
   HarnessNode& leader = cluster.leader_of("key");
   REQUIRE(cluster.ask(leader, {"SET", "key", "old"}) == "+OK\r\n");
   const uint64_t before = reads_by_lease(leader);
@@ -58,8 +58,8 @@ TEST_CASE("a jump of the wall clock ends the lease on users and functions") {
                100 * kMillisecond);
 }
 
-TEST_CASE("without lease reads, a leader that is cut off answers no read") {
-  TestCluster cluster([](size_t, server::NodeOptions& options) { options.failures.lease_reads = false; });
+TEST_CASE("by default, a leader that is cut off answers no read") {
+  TestCluster cluster;
   HarnessNode& leader = cluster.leader_of("key");
   REQUIRE(cluster.ask(leader, {"SET", "key", "old"}) == "+OK\r\n");
   CHECK(cluster.ask(leader, {"GET", "key"}) == "$3\r\nold\r\n");
@@ -68,8 +68,8 @@ TEST_CASE("without lease reads, a leader that is cut off answers no read") {
   CHECK(cluster.ask(leader, {"GET", "key"}, 50 * kMillisecond).empty());
 }
 
-TEST_CASE("without lease reads, the sole replica of a range still answers at once") {
-  TestCluster cluster({.nodes = 1}, [](size_t, server::NodeOptions& options) { options.failures.lease_reads = false; });
+TEST_CASE("the sole replica of a range answers a read at once") {
+  TestCluster cluster({.nodes = 1});
   HarnessNode& node = *cluster.nodes[0];
   REQUIRE(cluster.ask(node, {"SET", "key", "1"}) == "+OK\r\n");
   node.session->on_input(request({"GET", "key"}));

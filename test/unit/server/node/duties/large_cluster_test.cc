@@ -17,6 +17,7 @@ struct RestingNodes : test::TestCluster {
       add_node([](NodeOptions& options) {
         options.link.full_rate_peers = 0;
         options.ranges = 1;
+        options.failures.lease_reads = true;
       });
     }
     h.run_for(2 * kSecond);
