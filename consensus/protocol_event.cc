@@ -166,6 +166,7 @@ EventKindFacts facts_of(ProtocolEvent::Kind kind) {
     case kEvaluated: return {"evaluated", kNone, 0, "evaluates {what}"};
     case kReadFromDisk: return {"read-from-disk", kNone, 0, "has read the missing rows from its disk"};
     case kLeaseValid: return {"lease-valid", kNone, 0, "holds a valid lease, so it answers without asking anybody"};
+    case kWitnessed: return {"witnessed", kNone, 0, "is a quorum together with the sender, so it asks nobody else"};
     case kAppended: return {"appended", kNone, 0, "appends {index} to its log, in {term}"};
     case kEntrySent: return {"entry-sent", kTo, 0, "sends {index} to {node}"};
     case kOnDisk: return {"on-disk", kNone, 0, "has {index} on its disk"};

@@ -118,6 +118,8 @@ struct ProtocolEvent {
     kFilter,
     kTableSearched,
     kScan,
+    // The number of each kind is part of the peer protocol, so later ones stand here.
+    kWitnessed,
   };
   Kind kind = Kind::kLeaderLost;
   NodeId node = {};  // The peer involved, if any.

@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <variant>
@@ -279,6 +280,14 @@ struct RecoveredState {
   bool uncertain = false;
 };
 
+// The word of a replica that it was in `term`, and not suspect, at some moment. So it had voted in no later term.
+struct Witness {
+  Member member;
+  Incarnation incarnation;  // of its node
+  Term term;
+  uint64_t round = 1;  // Orders the moments of several witnesses. Only the driver knows what it means.
+};
+
 // One replica of one group. Not thread safe: one driver, one loop.
 class ReplicatedLog {
  public:
@@ -287,9 +296,12 @@ class ReplicatedLog {
   virtual void step(Instant now, const Input& input, Output& out) = 0;
   // When TimeReached is wanted; kNever for a replica that sleeps. Valid until the next step.
   virtual Instant next_deadline() const = 0;
-  // The only way to a read without a round: leader, own-term no-op applied, lease valid at `now`, no transfer under
-  // way.
+  // Allows a read without a quorum: leader, own-term no-op applied, lease valid at `now`, no transfer under way.
   virtual bool may_serve(Instant now) const = 0;
+  // The highest round for which the trusted witnesses of its own term are a quorum with this leader. At the moment of
+  // that round no later leader existed, so the reads that had arrived by then need no Read. 0: there is none, or this
+  // is no leader with its own-term no-op applied.
+  virtual uint64_t confirmed_round(std::span<const Witness> witnesses) const = 0;
   // Leader that accepts proposals: own term durable, own-term no-op applied, no transfer under way.
   virtual bool may_propose() const = 0;
   // False: a proposal of so many bytes is refused until more is committed (RaftOptions::uncommitted_bytes_max).

@@ -40,6 +40,7 @@ class LeaderLog : public ReplicatedLog {
   void step(Instant now, const Input& input, Output& out) override;
   Instant next_deadline() const override;
   bool may_serve(Instant now) const override;
+  uint64_t confirmed_round(std::span<const Witness> witnesses) const override;
   bool may_propose() const override;
   bool has_room(uint64_t payload_bytes) const override;
   Status status() const override;
@@ -205,6 +206,7 @@ class LeaderLog : public ReplicatedLog {
   void on_read(uint64_t id);
   void begin_round();
   void release_reads();
+  bool counts_witness(const Witness& witness) const;
 
   // lease.cc
   Instant lease_end_now(const Leader& leader) const;

@@ -301,6 +301,7 @@ void add_consensus(MetricsText& page, const DataPlaneFacts& facts) {
   page.counter("cairn_consensus_reads_total", "Replies that needed a proof of leadership.", replica.reads_by_lease,
                "by=\"lease\"");
   page.counter("cairn_consensus_reads_total", "", replica.reads_by_index, "by=\"round\"");
+  page.counter("cairn_consensus_reads_total", "", replica.reads_by_witness, "by=\"witness\"");
   page.histogram("cairn_consensus_commit_duration_seconds", "Time from the proposal of a log entry to its commit.",
                  replica.commit_duration.view());
   page.histogram("cairn_consensus_apply_duration_seconds",

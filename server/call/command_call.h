@@ -45,6 +45,9 @@ struct ReplyTarget : ReplyAddress {
   TraceId trace = 0;           // Each node that works for the call notes its steps under this id.
   Instant replied_at = 0;      // The reply brings its time along, if the clock was read for it anyway.
   bool follows_map = false;    // The client is one of this node that goes where the slot map sends it.
+  // kPeer: since the command has arrived at its node, a quorum has confirmed the leader that now has it. This says
+  // nothing about other ranges, or about the moment of the evaluation.
+  bool is_witnessed = false;
 
   void reply_to(const ReplyAddress& other) { static_cast<ReplyAddress&>(*this) = other; }
 };

@@ -18,6 +18,7 @@ constexpr auto kGatedFeatures = std::to_array<GatedFeature>({
     {kLoadsLevel,
      "restores and imports [answer LOADING](../operating/backups.md#what-clients-see), and are undone if they fail"},
     {kReportedRoomLevel, "nodes report their disk space at once, so that leaders admit writes by it"},
+    {kWitnessLevel, "a majority [confirms reads](../using/consistency.md#reads-and-clocks) with fewer messages"},
     {kIndexRepairsLevel, "local indexes take documents with long keys, many terms or large values"},
     {kStandbyMetadataLevel, "a standby zone gets no data ahead of its metadata"},
     {kLastingTokensLevel,

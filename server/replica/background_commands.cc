@@ -202,7 +202,8 @@ void BackgroundCommands::pin_rows_and_evaluate(WaitingCommand& waiting) {
   replica_.metrics.evaluations.add_owned();
   const Validated* validated = find_validated(waiting);
   if (!waiting.only_reads || (validated != nullptr && !validated->pin_is_complete)) return run_background_step(waiting);
-  if (replica_.may_read_by_lease(replica_.loop.now())) return read_without_holding_keys(waiting);
+  if (call.target.is_witnessed || replica_.may_read_by_lease(replica_.loop.now()))
+    return read_without_holding_keys(waiting);
   // The keys are held for one read round, and not for the whole evaluation. The command may start again meanwhile.
   batches_.after_round([this, id = waiting.id, pinned = std::weak_ptr(waiting.detached)] {
     WaitingCommand* confirmed = queues_.find(id);
@@ -212,8 +213,8 @@ void BackgroundCommands::pin_rows_and_evaluate(WaitingCommand& waiting) {
   });
 }
 
-// Runs a long read without holding its keys. This node is known to have led when the rows were pinned, so the reply is
-// linearizable at that moment, regardless of later writes or leaders.
+// Runs a long read without holding its keys. This node is known to have led after the command arrived, so the pinned
+// rows give a linearizable reply, regardless of later writes or leaders.
 void BackgroundCommands::read_without_holding_keys(WaitingCommand& waiting) {
   if (replica_.free_reads >= kFreeReadsMax) return run_background_step(waiting);
   ++replica_.free_reads;

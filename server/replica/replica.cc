@@ -133,7 +133,11 @@ void Replica::tick() {
 
 // Without `ok` the leadership is gone or going, and its end takes care of the replies.
 void Replica::read_ready(const consensus::ReadReady& ready) {
-  if (ready.ok && leadership_) leadership_->batches().round_done(ready.id);
+  if (ready.ok) round_done(ready.id);
+}
+
+void Replica::round_done(uint64_t round) {
+  if (leadership_) leadership_->batches().round_done(round);
 }
 
 namespace {

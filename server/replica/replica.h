@@ -89,6 +89,11 @@ class Replica final : private LogDriverOwner {
   // Proposes what was evaluated, unless it shall `gather` more, and asks for the read round that this turn needs.
   void end_turn(bool gather);
   bool has_unproposed() const;
+  void round_done(uint64_t round);  // A quorum has confirmed this read round.
+  // The term that this replica may confirm to a leader. None: it may have forgotten votes, or has no leader but itself.
+  std::optional<Term> witnessed_term() const {
+    return core().suspect() || convergent() || blank() ? std::nullopt : std::optional(core().term());
+  }
 
   // Deletes at most `keys_max` keys that have expired, if this replica leads. True: there may be more. Cheap if none
   // has.

@@ -124,12 +124,16 @@ void ForwardedCommandServer::account_script_memory() {
 // is refused.
 void ForwardedCommandServer::run_forwarded_command(const PeerIdentity& from, const ForwardFrame& frame,
                                                    const std::shared_ptr<LongCommand>* restored_command) {
-  const ReplyTarget target{{ReplyTarget::Kind::kPeer, from.node, frame.request, frame.session, frame.epoch},
-                           frame.consistency,
-                           frame.terms.has_value(),
-                           frame.no_touch,
-                           frame.trace};
+  ReplyTarget target{{ReplyTarget::Kind::kPeer, from.node, frame.request, frame.session, frame.epoch},
+                     frame.consistency,
+                     frame.terms.has_value(),
+                     frame.no_touch,
+                     frame.trace};
   Replica* replica = ranges_.find(frame.range);
+  if (replica != nullptr && frame.witness) {
+    const consensus::Witness witness{{from.node, frame.witness->replica}, from.incarnation, frame.witness->term};
+    target.is_witnessed = replica->core().confirmed_round({&witness, 1}) != 0;
+  }
   KeyPlace place{replica != nullptr ? replica->keyspace() : KeyspaceId{}, frame.slot, frame.database};
   place.needs_all_keys = frame.needs_all_keys;
   const bool lacks_text = restored_command != nullptr && !*restored_command;

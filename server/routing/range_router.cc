@@ -199,6 +199,18 @@ bool RangeRouter::counts_as_led(RangeId range) const {
   return std::ranges::all_of(row->members, [this](const auto& member) { return node_.reaches(member.first); });
 }
 
+// A witness speaks before the leader reads. That suffices for a command that ends in one range. A read of several
+// ranges needs them all confirmed for one moment, and the steps of a transaction need a confirmation behind their
+// locks.
+std::optional<ForwardFrame::Witness> RangeRouter::witness_for(const CommandSpec& spec, RangeId range) const {
+  const bool is_of_client = !is_internal(spec.name) || is_exec(spec) || (spec.flags & kRunsScripts) != 0;
+  const bool ends_there = !is_attempt(spec) && &spec != &kCoordinateReadsCommand && &spec != &kCoordinateWritesCommand;
+  if (!(is_of_client && ends_there) && &spec != &kReadIndexCommand) return std::nullopt;
+  const Replica* replica = node_.level() >= kWitnessLevel ? ranges_.find(range) : nullptr;
+  const std::optional<Term> term = replica != nullptr ? replica->witnessed_term() : std::nullopt;
+  return term ? std::optional(ForwardFrame::Witness{replica->id(), *term}) : std::nullopt;
+}
+
 bool RangeRouter::leads(RangeId range) {
   Replica* replica = ranges_.find(range);
   if (replica != nullptr && replica->convergent()) return convergent_.coordinator_of(range) == node_.identity.node;

@@ -111,6 +111,7 @@ class RangeRouter final : DataPlanePart, public ReplicaReplies, private Forwardi
   bool reads_beside(uint64_t session, RangeId range) const override { return follower_reads_.busy(session, range); }
   bool is_behind(const OwnedCommand& command) const override;
   bool counts_as_led(RangeId range) const override;
+  std::optional<ForwardFrame::Witness> witness_for(const CommandSpec& spec, RangeId range) const override;
   bool leads(RangeId range) override;
   bool execute_here(RangeId range, const CommandCall& call, std::string& reply) override;
   NodeId leader_of(RangeId range) override;

@@ -16,7 +16,9 @@ constexpr Duration kTcpPatience = 3 * kSecond;  // how long a connection holds o
 }  // namespace
 
 bool tolerates_loss(Channel channel, std::string_view frame) {
-  return channel == Channel::kLink || static_cast<FrameKind>(server::frame_kind(frame)) == FrameKind::kConsensus;
+  const auto kind = static_cast<FrameKind>(server::frame_kind(frame));
+  return channel == Channel::kLink || kind == FrameKind::kConsensus || kind == FrameKind::kWitnessRequest ||
+         kind == FrameKind::kWitnessReply;
 }
 
 void SimTransport::set_address(NodeId node, const std::string& address) {

@@ -52,6 +52,7 @@ std::optional<ConsensusFrame> ConsensusFrame::decode(const SharedBytes& frame) {
 }
 
 constexpr uint16_t kAllKeysBit = 0x8000, kNoTouchBit = 0x4000;
+constexpr uint8_t kWitnessBit = 0x80;
 
 namespace {
 template <class Frame>
@@ -63,7 +64,7 @@ std::string written_frame(const Frame& frame) {
 }  // namespace
 
 size_t ForwardFrame::bytes_max() const {
-  size_t bytes = 8 * kVarintBytesMax + 6 + sizeof trace + packed_words.size();
+  size_t bytes = 10 * kVarintBytesMax + 6 + sizeof trace + packed_words.size();
   for (std::string_view arg : argv) bytes += written_bytes(arg);
   return bytes;
 }
@@ -76,7 +77,9 @@ char* ForwardFrame::write(char* out) const {
     out = write_varint(write_varint(write_varint(out, terms->term.value), terms->commit.value), request - terms->floor);
   out = write_varint(write_varint(out, request), range.value);
   out = write_varint(write_varint(out, session), epoch);
-  out = write_varint(write_fixed(write_fixed(out, proto), marked_slot), packed_count + argv.size());
+  out = write_fixed(out, static_cast<uint8_t>(proto | (witness ? kWitnessBit : 0)));
+  if (witness) out = write_varint(write_varint(out, witness->replica.value), witness->term.value);
+  out = write_varint(write_fixed(out, marked_slot), packed_count + argv.size());
   out = write_raw(out, packed_words);
   for (std::string_view arg : argv) out = write_bytes(out, arg);
   const bool has_level = consistency != Consistency::kDefault || trace != 0;
@@ -101,7 +104,10 @@ bool ForwardFrame::read(std::string_view frame) {
   range = {in.varint()};
   session = in.varint();
   epoch = in.varint();
-  proto = in.u8();
+  const uint8_t marked_proto = in.u8();
+  proto = marked_proto % kWitnessBit;
+  witness.reset();
+  if (marked_proto >= kWitnessBit) witness = {in.number<ReplicaIdTag>(), Term{in.varint()}};
   const auto marked_slot = in.fixed<uint16_t>();
   slot = marked_slot % kNoTouchBit;
   no_touch = (marked_slot & kNoTouchBit) != 0;

@@ -58,6 +58,8 @@ enum class FrameKind : uint8_t {
   kReplyBundle = 53,
   kScriptText = 54,  // server/routing/forward/script_texts.h
   kForwardWithoutTexts = 55,
+  kWitnessRequest = 60,  // witness_frames.h
+  kWitnessReply = 61,
 };
 inline constexpr size_t kRelayHeaderMax = 64;             // what a node that passes a frame on adds
 inline constexpr size_t kForwardArgumentsMax = 1u << 20;  // of a forwarded command
@@ -120,6 +122,12 @@ struct ForwardFrame {
   // A sender that has the words encoded already, each behind its length, gives them here and leaves `argv` empty.
   std::string_view packed_words = {};
   size_t packed_count = 0;
+  // The sender's replica of the range, and its term just now. The highest bit of `proto` announces them.
+  struct Witness {
+    ReplicaId replica;
+    Term term;
+  };
+  std::optional<Witness> witness = {};
 
   size_t bytes_max() const;
   char* write(char* out) const;  // Writes at most bytes_max(), and returns their end.

@@ -10,6 +10,7 @@ inline constexpr uint32_t kOldestLevel = 33;  // That of the previous release. N
 
 inline constexpr uint32_t kLoadsLevel = 34;
 inline constexpr uint32_t kReportedRoomLevel = 34;
+inline constexpr uint32_t kWitnessLevel = 34;
 inline constexpr uint32_t kIndexRepairsLevel = 34;
 inline constexpr uint32_t kStandbyMetadataLevel = 34;
 inline constexpr uint32_t kLastingTokensLevel = 34;

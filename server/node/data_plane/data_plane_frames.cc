@@ -32,6 +32,8 @@ void DataPlane::dispatch_frame(const PeerIdentity& from, SharedBytes frame) {
   RangeRouter& router = range_router();
   switch (static_cast<FrameKind>(frame_kind(bytes))) {
     case FrameKind::kConsensus: return deliver_consensus_frame(from, frame);
+    case FrameKind::kWitnessRequest: return driver_.read_rounds().answer_request(from.node, bytes);
+    case FrameKind::kWitnessReply: return driver_.read_rounds().take_reply(from, bytes);
     case FrameKind::kSnapshotBegin:
     case FrameKind::kSnapshotChunk:
     case FrameKind::kSnapshotReply:

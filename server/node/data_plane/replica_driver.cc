@@ -77,6 +77,7 @@ void ReplicaDriver::process_scheduled_replicas() {
       if (deadline != kNever) deadlines_.insert({deadline, range});
     }
   }
+  read_rounds_.send_requests();
 }
 
 void ReplicaDriver::arm_deadline_timer() {
@@ -184,6 +185,7 @@ void ReplicaDriver::expire_keys() {
 
 void ReplicaDriver::unregister_replica(Replica& replica) {
   std::erase(awaiting_log_, &replica);
+  read_rounds_.forget(replica.range());
   if (const auto known = deadline_of_.extract(replica.range())) deadlines_.erase({known.mapped(), replica.range()});
   ++status_changes_;
 }

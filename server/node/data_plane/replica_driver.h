@@ -10,6 +10,7 @@
 #include "server/cluster/state/node_state.h"
 #include "server/cluster/zones/standby_marks.h"
 #include "server/coordination/coordination.h"
+#include "server/node/data_plane/read_rounds.h"
 
 namespace cairn::server {
 
@@ -25,9 +26,10 @@ class ReplicaDriver final : DataPlanePart, public ReplicaHost {
         store_(store),
         routing_(routing),
         coordination_(coordination),
-        admission_(admission) {}
+        admission_(admission),
+        read_rounds_(part, store) {}
 
-  bool any_touched() const { return !touched_.empty(); }
+  bool any_touched() const { return !touched_.empty() || read_rounds_.has_unsent(); }
   // Lets each replica that has had work in this iteration of the event loop propose, send and answer.
   void process_scheduled_replicas();
   void arm_deadline_timer();
@@ -38,12 +40,14 @@ class ReplicaDriver final : DataPlanePart, public ReplicaHost {
   void unregister_replica(Replica& replica);  // The replica is about to be destroyed.
   // Counts the replicas' changes of status, their events and their removals.
   uint64_t status_changes() const { return status_changes_; }
+  ReadRounds& read_rounds() { return read_rounds_; }
 
   // ReplicaHost
   const Loop& loop() const override { return loop_; }
   uint32_t level() const override { return node_.level(); }
   Duration wait_for_leader() const override { return node_.options.wait_for_leader; }
   Instant leases_void_until(bool for_reads) const override;
+  void confirm_round(Replica& leader, uint64_t round) override { read_rounds_.confirm(leader, round); }
   storage::SharedLog& log() override { return store_.storage().log(); }
   const consensus::LivenessView& liveness() const override { return node_; }
   void schedule_replica(Replica& replica) override;
@@ -83,6 +87,7 @@ class ReplicaDriver final : DataPlanePart, public ReplicaHost {
   Routing& routing_;
   Coordination& coordination_;
   WriteAdmission& admission_;
+  ReadRounds read_rounds_;
   uint64_t status_changes_ = 0;
   ZoneByKeyspace unconfirmed_;
   std::vector<RangeId> touched_;

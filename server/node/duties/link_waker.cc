@@ -14,6 +14,7 @@ constexpr uint64_t kRenewalsWhileAwake = 3;
 bool should_frame_keep_link_awake(std::string_view frame) {
   switch (static_cast<FrameKind>(frame_kind(frame))) {
     case FrameKind::kConsensus:
+    case FrameKind::kWitnessRequest:
     case FrameKind::kForward:
     case FrameKind::kForwardWrite:
     case FrameKind::kForwardWithoutTexts:

@@ -40,7 +40,8 @@ bool is_single_key_string_command(const CommandSpec& spec) { return spec.last_ke
   if (waits) replica.trace_wait(target, "an earlier write to commit");
   if (replica.convergent()) return;
   if (!leased) replica.trace_wait(target, "a quorum to confirm that it still leads");
-  if (leased && !waits) replica.trace(target, {TraceStepKind::kLeaseValid});
+  if (leased && !waits)
+    replica.trace(target, {target.is_witnessed ? TraceStepKind::kWitnessed : TraceStepKind::kLeaseValid});
 }
 
 }  // namespace
@@ -72,7 +73,7 @@ void ProposalBatcher::begin_turn() {
 }
 
 void ProposalBatcher::end_turn_and_confirm_reads() {
-  if (round_ != 0 && !life_.over()) replica_.log.step(consensus::Read{std::exchange(round_, 0)});
+  if (round_ != 0 && !life_.over()) replica_.host.confirm_round(replica_.self, std::exchange(round_, 0));
   turn_over_ = has_open();
   if (!turn_over_) turn_ms_ = 0;
 }
@@ -105,6 +106,18 @@ uint64_t ProposalBatcher::open_round() {
   return round_;
 }
 
+// A read that waits for a round may have to run again at another leader. Then no later read of its connection must have
+// shown an older state, so a confirmed read still waits for the earlier rounds of its node's clients.
+uint64_t ProposalBatcher::round_for_read(const CommandCall& call, bool is_confirmed) {
+  if (!is_confirmed) {
+    const uint64_t round = open_round();
+    if (takes_memory_turn(*call.spec)) client_rounds_[call.target.node.value] = round;
+    return round;
+  }
+  const auto earlier = client_rounds_.empty() ? client_rounds_.end() : client_rounds_.find(call.target.node.value);
+  return earlier != client_rounds_.end() && earlier->second > gate_.done_round() ? earlier->second : 0;
+}
+
 // Decides what the reply of a command without effects waits for.
 ReplyDelivery ProposalBatcher::settle_read(const CommandCall& call, RespWriter& reply, size_t reply_start,
                                            uint64_t order, uint64_t seen_batch, Notices notices) {
@@ -114,9 +127,10 @@ ReplyDelivery ProposalBatcher::settle_read(const CommandCall& call, RespWriter& 
   // The lease is checked after the value was read. In the other order, a pause between the two could allow a stale
   // read.
   replica_.served_at = replica_.loop.now();
-  const bool leased = replica_.may_read_by_lease(replica_.served_at);
-  uint64_t round = leased ? 0 : open_round();
   if (!notices.empty()) send_notices_if_only_stats(call, notices);
+  // Messages and invalidations must not leave a former leader, so they need more than a witness.
+  const bool is_witnessed = call.target.is_witnessed && notices.empty();
+  uint64_t round = round_for_read(call, is_witnessed || replica_.may_read_by_lease(replica_.served_at));
   if (!notices.empty()) {  // Notices are sent under the same conditions as the reply.
     const HeldNotices& held = append_notices_to_outbox({seen_batch, round, call.target.node, std::move(notices)});
     seen_batch = held.batch;
@@ -133,7 +147,7 @@ ReplyDelivery ProposalBatcher::settle_read(const CommandCall& call, RespWriter& 
   if (call.target.trace != 0) [[unlikely]]
     trace_read_wait_reasons(replica_, call.target, round == 0, waits);
   if (round == 0 && !waits) {
-    replica_.metrics.reads_by_lease.add_owned();
+    (is_witnessed ? replica_.metrics.reads_by_witness : replica_.metrics.reads_by_lease).add_owned();
     return ReplyDelivery::kWritten;
   }
   if (CAIRN_PLANTED("uncommitted-read")) return ReplyDelivery::kWritten;
@@ -329,6 +343,7 @@ void ProposalBatcher::record_apply_progress(LogIndex index, size_t payload_offse
 void ProposalBatcher::round_done(uint64_t round) {
   if (life_.over()) return;
   gate_.confirm_round(round);
+  if (round >= replica_.last_round) client_rounds_.clear();
   send_committed_notices();
   gate_.release_confirmed_reads();
   while (!life_.over() && !after_round_.empty() && after_round_.front().first <= round) {

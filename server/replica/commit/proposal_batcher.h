@@ -87,6 +87,7 @@ class ProposalBatcher {
 
  private:
   void count_open_batch();
+  uint64_t round_for_read(const CommandCall& call, bool is_confirmed);  // 0: the reply waits for none.
   uint64_t open_round();  // Returns a read round that has not begun yet, and is asked for at the end of this turn.
 
   struct Proposed {
@@ -140,6 +141,8 @@ class ProposalBatcher {
   uint64_t round_ = 0;
   // The newest check of leadership (read round) after which a batch was proposed. Later reads need a new check.
   uint64_t closed_round_ = 0;
+  // For each node, the newest read round that a command of its clients waits for. 0 stands for this node.
+  boost::unordered_flat_map<uint64_t, uint64_t> client_rounds_;
   LazyQueue<HeldNotices> outbox_;
   // For each connection (node, session) with a command in the ReplyGate that could see other rows if it ran again, the
   // batch that the latest such command waits for. Later reads of the connection wait for that batch too.

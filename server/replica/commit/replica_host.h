@@ -44,6 +44,7 @@ struct ReplicaMetrics {
   Counter entries_applied;
   Counter reads_by_lease;
   Counter reads_by_index;
+  Counter reads_by_witness;
   Counter read_indexes;  // Read indexes that were given to followers.
   Counter row_fetches;
   Counter writes_held;    // Writes that had to wait because flushes, eviction or a feed lagged.
@@ -119,6 +120,8 @@ class ReplicaHost {
   // A leader's lease counts only if it lasts beyond the returned time. That excludes promises from before a jump of the
   // clock. If reads may not use leases, only the sole voter of a range has a lease that is long enough for them.
   virtual Instant leases_void_until(bool for_reads) const = 0;
+  // Has a quorum confirm that the replica still leads. Replica::round_done() follows, unless the leadership ends.
+  virtual void confirm_round(Replica& leader, uint64_t round) = 0;
   virtual storage::SharedLog& log() = 0;
   virtual const consensus::LivenessView& liveness() const = 0;
   // Asks the host to call end_turn() on the replica at the end of this event loop iteration, in the order of the

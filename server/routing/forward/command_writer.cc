@@ -29,6 +29,7 @@ void CommandWriter::send(const ForwardWay& route, const OwnedCommand& command, c
   frame_.session = sending.session;
   frame_.epoch = sending.epoch;
   frame_.terms = sending.terms;
+  frame_.witness = sending.witness;
   frame_.proto = command.proto();
   frame_.slot = command.place().slot;
   frame_.needs_all_keys = command.place().needs_all_keys;

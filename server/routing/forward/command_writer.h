@@ -16,6 +16,7 @@ class CommandWriter {
     RangeId range;
     uint64_t session = 0, epoch = 0;
     std::optional<ForwardFrame::Terms> terms = {};
+    std::optional<ForwardFrame::Witness> witness = {};
   };
 
   explicit CommandWriter(Relay& relay) : relay_(relay) {}

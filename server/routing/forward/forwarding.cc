@@ -340,6 +340,7 @@ bool Forwarding::send_next(Streams::iterator at, Item& item) {
                        message_id(TracedMessage::kCommand, item.request));
   }
   CommandWriter::Sending sending{item.request, item.range, session, stream.epoch};
+  sending.witness = host_.witness_for(*item.command.spec(), item.range);
   if (item.log) sending.terms = {item.log->term, item.log->commit, floor_};
   writer_.send(item.way(), item.command, sending);
   if (closed(session)) relay_.send(item.way(), WithdrawFrame{session, false}.encode());

@@ -10,6 +10,7 @@
 #include "base/metrics.h"
 #include "base/types.h"
 #include "server/call/command_call.h"
+#include "server/cluster/wire/peer_frames.h"
 #include "server/routing/forward/in_doubt_resolver.h"
 
 namespace cairn::server {
@@ -56,6 +57,10 @@ class ForwardingHost {
   virtual NodeId leader_of(RangeId range) = 0;
   // `refuser` has refused a command for the range, and has named `leader`, which is 0 if it knows none.
   virtual void learn_leader(RangeId range, NodeId refuser, NodeId leader) = 0;
+  // What the local replica of the range can say just now to confirm the leader for this command.
+  virtual std::optional<ForwardFrame::Witness> witness_for(const CommandSpec& /*spec*/, RangeId /*range*/) const {
+    return std::nullopt;
+  }
   virtual void deliver(const ReplyTarget& target, std::string_view reply) = 0;
   // None: the range keeps no receipts, so nobody can be asked about its writes.
   virtual std::optional<KnownLog> known_log(RangeId /*range*/) { return std::nullopt; }

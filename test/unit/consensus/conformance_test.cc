@@ -185,6 +185,38 @@ TEST_CASE_METHOD(Conformance, "a lease does not count a follower that has restar
   CHECK_FALSE(g.core(1).may_serve(g.now));
 }
 
+TEST_CASE_METHOD(Conformance, "only a trusted witness in the leader's own term confirms it", "[witness-term-ignored]") {
+  const auto witness_of = [&](uint64_t id) {
+    return Witness{*g.core(1).configuration().find({id}), g.node({id}).incarnation, g.core(id).term(), 7};
+  };
+  const auto confirms = [&](uint64_t leader, const Witness& witness) {
+    return g.core(leader).confirmed_round({&witness, 1}) == 7;
+  };
+  CHECK(confirms(1, witness_of(2)));
+  CHECK_FALSE(confirms(1, witness_of(1)));
+  CHECK_FALSE(confirms(3, witness_of(2)));
+  Witness other_replica = witness_of(2);
+  other_replica.member.replica = other_replica.member.replica.next();
+  CHECK_FALSE(confirms(1, other_replica));
+
+  g.cut = {1};
+  g.restart(2);
+  CHECK_FALSE(confirms(1, witness_of(2)));
+  g.elect(3);
+  REQUIRE(g.core(1).role() == Role::kLeader);
+  CHECK_FALSE(confirms(1, witness_of(3)));
+}
+
+TEST_CASE_METHOD(Conformance, "witnesses confirm a joint configuration only with both quorums") {
+  const auto witness_of = [&](uint64_t id, uint64_t round) {
+    return Witness{*g.core(1).configuration().find({id}), g.node({id}).incarnation, g.core(id).term(), round};
+  };
+  g.step({1}, ChangeConfig{group_of({1, 2}).voters, {}});
+  REQUIRE(g.core(1).configuration().joint());
+  CHECK(g.core(1).confirmed_round(std::vector{witness_of(3, 9)}) == 0);
+  CHECK(g.core(1).confirmed_round(std::vector{witness_of(3, 9), witness_of(2, 4)}) == 4);
+}
+
 TEST_CASE_METHOD(Conformance, "a leadership transfer keeps an entry that was not yet committed") {
   g.propose(1, "a");
   g.step({1}, Transfer{{3}});

@@ -19,6 +19,7 @@ const REASONS = {
   applied: "From now on reads of this replica find the write.",
   answered: "All that follows happens behind the client's back.",
   "lease-valid": "The others have promised to elect nobody for a while, so no newer value can exist.",
+  witnessed: "The sender has brought its own term along. The two nodes are a majority, so no newer leader existed.",
   "in-doubt": "Its entry may still commit under the next leader, or may be overwritten.",
   memtable: "The newest writes are in memory.",
   filter: "A filter knows for certain which keys a table lacks, so the table is not read.",
@@ -57,8 +58,8 @@ const REASONS_BY_PURPOSE = {
 
 const FOLDS_ABOVE_STEPS = 40;
 // The kinds of steps that every message, every entry and every read repeats.
-const ROUTINE = `arrived reply-sent entry-sent on-disk ack-sent memory-ack-sent commit-sent lease-valid memtable
-  sealed-memtable row-cache scan`.split(/\s+/);
+const ROUTINE = `arrived reply-sent entry-sent on-disk ack-sent memory-ack-sent commit-sent lease-valid witnessed
+  memtable sealed-memtable row-cache scan`.split(/\s+/);
 
 // `stops` are the numbers of the steps that the list has, from 1. `taken` counts the stops that the picture has passed.
 // `ended` runs when a replay has played to its end.

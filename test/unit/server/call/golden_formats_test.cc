@@ -11,6 +11,7 @@
 #include "server/cluster/wire/probe_frames.h"
 #include "server/cluster/wire/range_sizes.h"
 #include "server/cluster/wire/replica_report.h"
+#include "server/cluster/wire/witness_frames.h"
 #include "server/commands/index/maintenance_step.h"
 #include "server/commands/index/query_pages.h"
 #include "server/commands/index/status_page.h"
@@ -111,6 +112,8 @@ void add_range_frames(GoldenFormats& golden) {
   golden.add("withdraw", WithdrawFrame{301, true});
   golden.add("cluster-client", ClusterClientFrame{"host", "library"});
   golden.add("cluster-client/map", ClusterClientFrame{"host", "library", 301});
+  golden.add("witness-request", WitnessRequestFrame{301, {{{2}, {3}, 404}, {{5}, {6}, 7}}});
+  golden.add("witness-reply", WitnessReplyFrame{301, {{{{2}, {3}, 404}, {8}}, {{{5}, {6}, 7}, {}}}});
   golden.add("range-sizes", RangeSizesFrame{{301}, {{{2}, {3, 304, 5, 6, true}}, {{3}, {7, 8, 9, 10, false}}}});
   golden.add("eviction-ranks", EvictionRanksFrame{{301}, 202, {303, {4, 305}}});
   golden.add("traced-entry", TracedEntryFrame{1, {2}, {303}, {4}});
