@@ -310,6 +310,10 @@ void LeaderLog::on_pre_vote(NodeId from, const VoteRequest& claim) {
   }
   refuse_vote(from, claim, "stale log");
   lags(from);
+  // The sender may have refused this candidate only because it noticed the loss of the leader a moment later. Neither
+  // of the two would win before its next timeout.
+  if (role() == Role::kPreCandidate && configuration().is_voter(from))
+    send(from, VoteRequest{hard_.term.next(), log_.last_index(), log_.last_term(), incarnation_, true, false});
 }
 
 // To one candidate only. True: it has it, and may be told so once that is durable. False: it is refused. `fit`: as

@@ -91,7 +91,8 @@ Result<void> Node::adopt_identity() {
         // A loop that only ends turns, and never gets to its timers, makes no progress.
         const bool moves = std::exchange(ticked_, false) && data_plane_.storage().log_moves();
         const double delay = std::max(0.0, data_plane_.admission().write_delay());
-        return LinkDriver::Pulse{moves, data_plane_.storage().log_rests(), static_cast<uint64_t>(delay * kPicoseconds)};
+        return LinkDriver::Pulse{moves, data_plane_.storage().log_rests(), static_cast<uint64_t>(delay * kPicoseconds),
+                                 data_plane_.uses_leases()};
       });
   data_plane_.storage().watch_log_from_now();
   if (on_identity) on_identity(state_.identity);

@@ -11,6 +11,7 @@ namespace {
 constexpr Duration kGapsRemembered = 30 * kSecond;
 constexpr uint64_t kGapsTolerated = 4;       // times the longest recent one
 constexpr uint64_t kRoundTripsPromised = 4;  // so that a lease lasts over a long way too
+constexpr Duration kNoPromise = 1;           // The frames cannot say 0.
 constexpr uint64_t kSmoothing = 8;
 // An answer needs two directions, and perhaps a new connection, so it may take so many times as long as a heartbeat.
 constexpr uint64_t kSilencesForAnswer = 2;
@@ -208,12 +209,13 @@ void NodeLinks::on_reply(Instant now, Peer& peer, const HeartbeatReplyFrame& fra
 }
 
 void NodeLinks::on_disconnected(Instant now, NodeId node, bool refused) {
-  (void)now;
   const auto found = peers_.find(node);
   if (found == peers_.end()) return;
-  // A refused reconnect says that no process listens; the promise still has to end by itself.
-  if (refused) found->second.refused = true;
   found->second.confirmed = false;
+  if (!refused) return;
+  // A refused reconnect says that no process listens; a promise still has to end by itself.
+  found->second.refused = true;
+  if (now > found->second.promised_until) (void)judge(now, node, found->second, true);
 }
 
 void NodeLinks::on_rejected(Instant now, NodeId peer) {
@@ -370,8 +372,8 @@ void NodeLinks::send_heartbeats(Instant now, bool healthy, uint64_t write_delay_
       transport_.send(id, Channel::kLink, findings.encode());
     heartbeat.sequence = ++sequence_;
     heartbeat.to_incarnation = peer.incarnation;
-    heartbeat.promise =
-        std::max(calm ? options_.calm_promise : options_.short_promise, kRoundTripsPromised * peer.round_trip);
+    const Duration promise = calm ? options_.calm_promise : options_.short_promise;
+    heartbeat.promise = uses_leases_ ? std::max(promise, kRoundTripsPromised * peer.round_trip) : kNoPromise;
     transport_.send(id, Channel::kLink, heartbeat.encode());
   }
   transport_.flush();

@@ -3,7 +3,8 @@
 //
 // A node asks its peers for support with every heartbeat. A supporter promises, for `promise` from the receipt, not to
 // let any of its replicas vote against groups led from the supported node. Support has an epoch; it ends only by
-// withdrawal, which is irrevocable: the next grant has a higher epoch.
+// withdrawal, which is irrevocable: the next grant has a higher epoch. A node that uses no lease asks for support
+// without a promise, so that nobody waits for one when it dies.
 //
 // To hear a peer is not to reach it. The peer must also answer this node's heartbeats, and data must flow in both
 // directions. Otherwise it is unreachable, and loses support as if it were dead.
@@ -107,6 +108,7 @@ class NodeLinks {
   Instant tick(Instant now, bool healthy, uint64_t write_delay_ps = 0, bool calm = false);
   // A resting link gets a heartbeat in one of so many rounds. With 1, no link rests.
   void set_rest_rounds(uint32_t rounds);
+  void set_uses_leases(bool uses_leases) { uses_leases_ = uses_leases; }  // The next heartbeats act on it.
   // The link to the peer is in use, so it gets every heartbeat for LinkOptions::awake_for.
   void wake(Instant now, NodeId peer);
   // The last act of an orderly stop: peers may elect at once.
@@ -199,6 +201,7 @@ class NodeLinks {
   LoopFindings findings_;
   Findings last_findings_;
   Instant findings_changed_at_ = 0;
+  bool uses_leases_ = true;
   bool relinquished_ = false;
 };
 

@@ -35,6 +35,7 @@ void LinkDriver::tick() {
   findings_.told.loop_lags = now > shared_->loop_ticked_at.load() + kLoopLag || now < shared_->loop_lags_until.load();
   links_.set_findings(findings_);
   links_.set_rest_rounds(shared_->rest_rounds.load());
+  links_.set_uses_leases(shared_->uses_leases.load());
   const Instant again = links_.tick(now, healthy, shared_->write_delay_ps.load(), shared_->calm.load());
   env_.link_loop->run_after(again - now, [this, shared = shared_] {
     if (!shared->stopped) tick();
@@ -70,6 +71,7 @@ void LinkDriver::deliver() {
   const Pulse pulse = pulse_();
   shared_->write_delay_ps = pulse.write_delay_ps;
   shared_->calm = pulse.calm;
+  shared_->uses_leases = pulse.uses_leases;
   if (pulse.moves) shared_->progress = env_.clock->now();  // the log counts as part of the loop
 }
 

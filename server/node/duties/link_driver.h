@@ -27,6 +27,7 @@ class LinkDriver final : public TransportEvents {
     bool moves = false;           // the range loop and its log
     bool calm = false;            // see LinkOptions
     uint64_t write_delay_ps = 0;  // see HeartbeatFrame
+    bool uses_leases = true;
   };
   // `report` and `pulse` run on the range loop.
   LinkDriver(Environment env, NodeId self, Incarnation incarnation, const LinkOptions& options, bool first_life,
@@ -61,6 +62,7 @@ class LinkDriver final : public TransportEvents {
     std::vector<PeerReport> reports;  // under the mutex, in order
     std::atomic<uint64_t> write_delay_ps{0};
     std::atomic<bool> calm{false};
+    std::atomic<bool> uses_leases{true};
     std::atomic<uint32_t> rest_rounds{1};
     bool stopped = false;      // link loop
     bool reports_off = false;  // range loop

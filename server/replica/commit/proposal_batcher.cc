@@ -85,6 +85,8 @@ void ProposalBatcher::park_write(const CommandCall& call, RespWriter& reply, siz
   if (call.target.wants_receipt && !CAIRN_PLANTED("write-without-receipt"))
     replica_.write_receipts.add_to_next_entry(call.target.node, call.target.id, text);
   gate_.hold_write_reply(call, text, order);
+  if (call.target.consistency == Consistency::kOne && !replica_.convergent()) [[unlikely]]
+    replica_.metrics.weak_write_at = replica_.loop.now();
   if (!is_single_key_string_command(*call.spec) && call.target.session() != 0 && !CAIRN_PLANTED("read-passes-write"))
     reads_wait_for_[{call.target.node.value, call.target.session()}] = evaluator_.pending().batch_number();
   if (call.target.trace != 0) [[unlikely]]

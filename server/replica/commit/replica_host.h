@@ -61,6 +61,7 @@ struct ReplicaMetrics {
   DurationHistogram apply_duration;   // The time to apply the entries that were committed together.
   uint64_t waiting_bytes = 0;        // The size of all commands that wait in replicas. Only the range loop may read it.
   uint64_t pending_bytes = 0;        // The effects that leaders have evaluated and not committed. Likewise.
+  Instant weak_write_at = 0;         // When a leader last had a write with the consistency ONE. Likewise.
   Instant next_scan_page_at = 0;     // No OrphanedChunkScan of this node reads a page before this time. Likewise.
   std::weak_ptr<void> reserve_turn;  // Alive while a deletion stages rows in the reserve of a full disk. Likewise.
 };

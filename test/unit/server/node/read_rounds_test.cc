@@ -71,5 +71,16 @@ TEST_CASE("a silent peer delays only the first read") {
   for (int read = 0; read < 10; ++read) CHECK(c.ask(c.leader, {"GET", "key"}, 4 * kMillisecond) == c.kValue);
 }
 
+TEST_CASE_METHOD(ConfirmedReads, "a leader has a lease only once a write needs one") {
+  const auto has_lease = [&] {
+    return leader.node->replicas().at(range_of("key"))->core().may_serve(h.machine.clock.now());
+  };
+  CHECK_FALSE(h.run_until(has_lease, kSecond));
+  REQUIRE(ask(leader, {"CAIRN.WITH", "ONE", "SET", "key", "w"}) == "+OK\r\n");
+  wait(has_lease, "a lease", 300 * kMillisecond);
+  cut_off(leader);
+  CHECK(ask(leader, {"CAIRN.WITH", "ONE", "SET", "key", "x"}, 50 * kMillisecond) == "+OK\r\n");
+}
+
 }  // namespace
 }  // namespace cairn::test

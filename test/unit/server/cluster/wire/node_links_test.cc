@@ -80,6 +80,15 @@ TEST_CASE("idle nodes keep their leases with fewer heartbeats, and detect a dead
   CHECK((dead >= 125 && dead <= 203));
 }
 
+TEST_CASE("a dead peer that uses no lease loses its support at once, but not before its earlier promises have ended") {
+  LinkPair pair;
+  pair.two.links.set_uses_leases(false);
+  const bool has_just_stopped = GENERATE(false, true);
+  pair.run(has_just_stopped ? 30 * kMillisecond : kSecond);
+  CHECK((pair.one.peer.granted.value != 0 && pair.one.peer.held_until > pair.now));
+  CHECK((pair.until_withdrawn(true) == 0) != has_just_stopped);
+}
+
 TEST_CASE("a peer that asks for a long promise keeps its support for so long") {
   CHECK(LinkPair({.short_promise = 400 * kMillisecond}).until_withdrawn(true) >= 375);
 }
