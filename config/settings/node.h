@@ -50,7 +50,8 @@ struct NodeSettings {
   // Limits the rate at which this node sends snapshots. 0 means no limit.
   uint64_t snapshot_bytes_per_second = 256u << 20;
 
-  Duration wait_for_leader = 5 * kSecond;  // How long a command that was certainly not applied waits for a leader.
+  Duration wait_for_leader = 5 * kSecond;    // How long a command that was certainly not applied waits for a leader.
+  Duration wait_for_outcome = 60 * kSecond;  // How long a write that may have been applied waits for its outcome.
   FailureSettings failures;
   // The cluster's format level rises once all nodes have run a newer build for this long.
   Duration upgrade_delay = 600 * kSecond;

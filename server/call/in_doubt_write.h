@@ -14,6 +14,13 @@
 
 namespace cairn::server {
 
+// Receipts are kept this long. That is longer than cluster.wait_for_outcome can be, so a write that still waits finds
+// its receipt.
+inline constexpr uint64_t kReceiptsKeptMs = 150'000;
+// A flush stores at most this many bytes of each kind of receipts (stored_receipts.h). Writes in doubt are among the
+// newest, so the oldest are left out.
+inline constexpr size_t kStoredReceiptBytesMax = 128U << 10U;
+
 // What a node knows of the log of a range when it forwards a write. Only the leader of that term runs the write, so its
 // entry comes after the index `commit`.
 struct KnownLog {
@@ -27,15 +34,21 @@ struct InDoubtWrite {
   // The number that the asking node gave its request. 0 means that this node was the leader itself, and asks for its
   // entry directly after `after`.
   uint64_t request = 0;
+  RangeId merged = {};  // The write was sent to this range, which has since merged. 0: it was sent to the asked range.
 
   std::string encode() const {
     std::string out;
     for (const uint64_t part : {term.value, after.value, request}) put_varint(out, part);
+    if (merged.value != 0) put_varint(out, merged.value);
     return out;
   }
   static std::optional<InDoubtWrite> decode(std::string_view bytes) {
     Decoder in(bytes);
-    const InDoubtWrite doubt{in.number<TermTag>(), in.number<LogIndexTag>(), in.varint()};
+    InDoubtWrite doubt{in.number<TermTag>(), in.number<LogIndexTag>(), in.varint()};
+    if (in.ok() && !in.at_end()) {
+      doubt.merged = in.number<RangeIdTag>();
+      if (doubt.merged.value == 0) in.fail();
+    }
     return in.ok() && in.at_end() ? std::optional(doubt) : std::nullopt;
   }
 };

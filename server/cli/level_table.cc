@@ -23,6 +23,7 @@ constexpr auto kGatedFeatures = std::to_array<GatedFeature>({
     {kStandbyMetadataLevel, "a standby zone gets no data ahead of its metadata"},
     {kLastingTokensLevel,
      "a range remembers through restarts for how long it was down, and keeps its tokens that much longer"},
+    {kStoredReceiptsLevel, "the outcome of a write in doubt is found after restarts, snapshots and merges"},
     {kStoredSettingsLevel, "[cluster settings](../operating/configuration.md#change-a-running-cluster) are stored"},
     {kGeneratedSecretLevel, "a password also closes the peer port of nodes without `peer.secret`"},
     {kClusterPauseLevel, "CLIENT PAUSE pauses the cluster"},

@@ -8,6 +8,7 @@
 #include "server/ranges/snapshots.h"
 #include "server/replica/commit/move_steps.h"
 #include "server/replica/replica.h"
+#include "server/replica/waiting/stored_receipts.h"
 #include "storage/log/shared_log.h"
 #include "storage/tablet/tablet.h"
 #include "storage/tablet/tablet_store.h"
@@ -42,7 +43,7 @@ Result<void> Ranges::resume_snapshot_install(RangeId range, const storage::Recov
 // A split or merge is decided by its edit of the manifest. The records that follow it may be missing from the log.
 void Ranges::recover_splits_and_merges(storage::LogRecovery& recovery) {
   for (const RangeId id : storage_.store().tablets()) {
-    const std::string& bytes = storage_.store().find(id)->state();
+    const std::string bytes(descriptor_of_state(storage_.store().find(id)->state()));
     const auto state = sharding::decode_range_descriptor(bytes);
     if (!state || RetainedCopies::is_copy(id)) continue;
     storage::RecoveredGroup& group = recovery.groups[id];

@@ -15,6 +15,7 @@
 #include "server/replica/commit/shape_entry.h"
 #include "server/replica/evaluation/data_entry.h"
 #include "server/replica/replica.h"
+#include "server/replica/waiting/stored_receipts.h"
 #include "storage/rows/write_batch.h"
 #include "storage/tablet/tablet.h"
 #include "storage/tablet/tablet_store.h"
@@ -97,7 +98,8 @@ void RetainedCopies::read_descriptor(RangeId tablet) {
   copies_.erase(tablet);
   const storage::Tablet* found = storage_.store().find(tablet);
   if (found == nullptr) return;
-  if (auto shape = sharding::decode_range_descriptor(found->state())) copies_[tablet] = std::move(*shape);
+  if (auto shape = sharding::decode_range_descriptor(descriptor_of_state(found->state())))
+    copies_[tablet] = std::move(*shape);
 }
 
 // Whether a range that has keys of `shape` from `from_key` on still lacks a replica that could replace them.

@@ -15,6 +15,7 @@
 #include "server/ranges/stale_copy.h"
 #include "server/ranges/stranded_replica.h"
 #include "server/replica/replica.h"
+#include "server/replica/waiting/stored_receipts.h"
 #include "storage/log/shared_log.h"
 #include "storage/tablet/maintenance/background_jobs.h"
 #include "storage/tablet/snapshots/snapshot_check.h"
@@ -144,7 +145,8 @@ std::string Snapshots::why_refused(const SnapshotBeginFrame& begin) const {
       consensus::protocol_of(replica->keyspace()) == consensus::Protocol::kMultiPaxos || is_stranded(*replica, node_);
   if (begin.term < replica->core().term() && !of_anybody) return "its sender leads no longer";
   if (replica->applier().changes_tablet()) return "the range is being split or replaced here";
-  if (replica->blank() && storage::state_of_snapshot(begin.manifest).empty()) return "it is older than this replica";
+  if (replica->blank() && descriptor_of_state(storage::state_of_snapshot(begin.manifest)).empty())
+    return "it is older than this replica";
   if (!replica->applier().may_install_snapshot(begin.position)) return "this replica is already up to date";
   if (!consensus::Configuration::decode(begin.configuration)) return "its configuration is malformed";
   return "";
@@ -312,7 +314,7 @@ void Snapshots::received_all(uint64_t key) {
   Replica* replica = ranges_.find(begin.range);
   if (replica == nullptr || replica->id() != begin.to || !replica->applier().may_install_snapshot(begin.position))
     return end_incoming(key, why_refused(begin));
-  const auto shape = sharding::decode_range_descriptor(storage::state_of_snapshot(begin.manifest));
+  const auto shape = sharding::decode_range_descriptor(descriptor_of_state(storage::state_of_snapshot(begin.manifest)));
   if (shape && !ranges_.retained_copies().prepare_to_discard(*replica, shape->end_key)) {
     loop_.run_after(kRetainedCopyLook, [this, key] {
       if (const auto waiting = incoming_.find(key);

@@ -5,6 +5,7 @@
 #include "base/assert.h"
 #include "server/cluster/state/node_state.h"
 #include "server/replica/replica.h"
+#include "server/replica/waiting/stored_receipts.h"
 #include "sharding/range_orders.h"
 #include "storage/tablet/tablet.h"
 #include "storage/tablet/tablet_store.h"
@@ -14,9 +15,13 @@ namespace {
 using Birth = Ranges::Birth;
 constexpr Duration kMergeAgainAfter = kSecond;
 
-storage::Reshape::Child make_reshape_child(const sharding::RangeDescriptor& range) {
+// The new tablet begins after the entry `at`, with these receipts.
+storage::Reshape::Child make_reshape_child(const sharding::RangeDescriptor& range, LogIndex at, uint32_t level,
+                                           const WriteReceipts& writes, const BlockingReceipts& blocking) {
   storage::Reshape::Child child{range.id, {}};
   sharding::encode(child.state, range);
+  if (level >= kStoredReceiptsLevel && !consensus::is_convergent(range.keyspace_id))
+    child.state = state_with_receipts(child.state, range.id, at, writes, blocking);
   return child;
 }
 
@@ -50,9 +55,14 @@ void SplitsAndMerges::split_local_replica(Replica& parent, const sharding::Range
   auto [left, right] = sharding::after_split(order, at.index, at.term);
   // If the split is replayed after a repair, the right half may exist here already, or may have moved away.
   const bool both = ranges_.may_create_replica(right) && storage_.store().find(right.id) == nullptr;
-  storage::Reshape what{{left.id}, right.start_key, {make_reshape_child(left)}, at};
+  const WriteReceipts& receipts = parent.applier().write_receipts();
+  storage::Reshape what{{left.id}, right.start_key, {}, at};
+  what.children.push_back(
+      make_reshape_child(left, at.index, node_.level(), receipts, parent.applier().blocking_receipts()));
   if (both) {
-    what.children.push_back(make_reshape_child(right));
+    WriteReceipts inherited(at.index);
+    inherited.inherit_from(receipts);
+    what.children.push_back(make_reshape_child(right, at.index, node_.level(), inherited, BlockingReceipts(at.index)));
     ranges_.record_descriptor_in_log(right);
   }
   auto done = loop_.unless_stopped([this, &parent, right = std::move(right), both, began = loop_.now(),
@@ -98,8 +108,13 @@ bool SplitsAndMerges::try_create_by_local_merge(const sharding::RangeDescriptor&
   sharding::RangeDescriptor merged = row;
   for (const Replica* parent : parents) merged.fence_index = std::max(merged.fence_index, parent->shape().fence_index);
   if (node_.level() >= kLastingTokensLevel) merged.downtime = downtime_after_merge(*parents[0], *parents[1]);
-  storage::Reshape what{
-      {parents[0]->range(), parents[1]->range()}, parents[1]->shape().start_key, {make_reshape_child(merged)}, at};
+  WriteReceipts inherited(at.index);
+  for (Replica* parent : parents)
+    inherited.inherit_from_merged(parent->range(), parent->applier().write_receipts(), loop_.wall_ms());
+  storage::Reshape what{{parents[0]->range(), parents[1]->range()},
+                        parents[1]->shape().start_key,
+                        {make_reshape_child(merged, at.index, node_.level(), inherited, BlockingReceipts(at.index))},
+                        at};
   const storage::RowSum keys = key_counts_of_parent(ranges_, *parents[0]) + key_counts_of_parent(ranges_, *parents[1]);
   storage_.when_log_durable(loop_.unless_stopped([this, what = std::move(what), row, keys]() mutable {
     storage_.store().reshape(std::move(what), loop_.unless_stopped([this, row, keys](const Result<void>& result) {

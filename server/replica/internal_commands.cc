@@ -55,14 +55,17 @@ Handled answer_write_outcome(const Context& leader, const CommandCall& call, Res
   const auto write = call.argv.size() == 2 ? InDoubtWrite::decode(call.argv[1]) : std::nullopt;
   const NodeId origin = call.target.node.value != 0 ? call.target.node : leader.replica.core().leader();
   WriteReceipts::Answer answer{write ? WriteStatus::kNotYet : WriteStatus::kCannotTell};
-  if (write && write->term <= leader.leadership.term()) answer = leader.replica.write_receipts.settle(origin, *write);
-  if (answer.finding == WriteStatus::kNotApplied && write->request != 0)
+  // The terms of a range that has merged say nothing about this one, and none of its writes is still on its way.
+  const bool is_own = write && write->merged.value == 0;
+  if (write && (!is_own || write->term <= leader.leadership.term()))
+    answer = leader.replica.write_receipts.settle(origin, *write);
+  if (answer.finding == WriteStatus::kNotApplied && is_own && write->request != 0)
     answer.finding = leader.runner.participant().status_by_intents(origin, write->request);
   const auto is_the_write = [&](const auto& waiting) {
     const ReplyTarget& target = waiting.second.command.target();
     return target.wants_receipt && target.node == origin && target.id == write->request;
   };
-  if (answer.finding == WriteStatus::kNotApplied && write->term == leader.leadership.term() &&
+  if (answer.finding == WriteStatus::kNotApplied && is_own && write->term == leader.leadership.term() &&
       std::ranges::any_of(leader.queues.all(), is_the_write))
     answer.finding = WriteStatus::kNotYet;
   if (answer.finding == WriteStatus::kApplied) return leader.batches.repeat_write(call, reply, answer.reply);

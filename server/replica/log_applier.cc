@@ -5,6 +5,7 @@
 #include "server/call/cut_steps.h"
 #include "server/replica/commit/change_log.h"
 #include "server/replica/leadership.h"
+#include "server/replica/waiting/stored_receipts.h"
 
 namespace cairn::server {
 namespace {
@@ -38,11 +39,21 @@ Result<void> store_downtime(ReplicaState& replica, const storage::AppliedPositio
   replica.shape.downtime = replica.due_keys.downtime();
   return store_fence_index(replica, position, {});
 }
+
+std::string state_for_flush(const ReplicaState& replica, const std::string& state) {
+  if (replica.host.level() < kStoredReceiptsLevel || replica.range.value == 0 || replica.convergent()) return state;
+  return state_with_receipts(state, replica.range, replica.tablet.applied().index, replica.write_receipts,
+                             replica.receipts);
+}
 }  // namespace
 
 LogApplier::LogApplier(ReplicaState& replica, const std::unique_ptr<Leadership>& leadership)
     : replica_(replica), leadership_(leadership), blank_(!replica.shape.is_first() && !replica.convergent()) {
   load_descriptor_from_tablet();
+  load_receipts_from_tablet();
+  replica_.tablet.complete_state_by([&replica, life = replica.life.watch()](const std::string& state) {
+    return life.expired() ? state : state_for_flush(replica, state);
+  });
   replica_.clock.start(replica_.tablet.applied().time_ms, replica_.loop.wall_ms(), replica_.loop.now());
 }
 
@@ -128,6 +139,10 @@ bool LogApplier::apply_next_part_of_entry(const consensus::Entry& entry, size_t&
   const bool whole = entry.payload.size() <= replica_.options.applied_whole_max && part_place_ == 0;
   const std::string_view part = whole ? operations : leading_batch_operations(operations, count);
   const bool last = part.size() == operations.size();
+  if (last) {  // The last part may begin a flush, which has to store the receipts of this entry too.
+    replica_.receipts.store_applied_receipts(entry.index, position.time_ms, data->receipts);
+    replica_.write_receipts.store_applied_receipts(entry.index, position.time_ms, data->write_receipts);
+  }
   const bool stores_fence = cut && cut->fence.is_stored && !CAIRN_PLANTED("fence-not-stored");
   if (const auto applied = stores_fence ? store_fence_index(replica_, position, cut->fence.index)
                                         : replica_.tablet.apply_part(position, part, parts_applied_, last);
@@ -149,8 +164,6 @@ bool LogApplier::apply_next_part_of_entry(const consensus::Entry& entry, size_t&
       if (const auto stored = store_downtime(replica_, position); !stored)
         return skip_entry_and_fail_replica(stored.error());
     }
-    replica_.receipts.store_applied_receipts(entry.index, position.time_ms, data->receipts);
-    replica_.write_receipts.store_applied_receipts(entry.index, position.time_ms, data->write_receipts);
     replica_.metrics.entries_applied.add_owned();
     if (TracedEntries& traced = replica_.traces.entries(); traced.any()) [[unlikely]]
       traced.record_entry_applied(replica_.range, entry.index);
@@ -182,7 +195,7 @@ bool LogApplier::apply_descriptor_change(const consensus::Entry& entry, const st
   std::string state;
   sharding::encode(state, shape->range);
   // A blank replica needs a snapshot with a descriptor, so a restart must not lose the first one that is stored.
-  const bool is_first_state = replica_.tablet.state().empty();
+  const bool is_first_state = descriptor_of_state(replica_.tablet.state()).empty();
   const auto applied = replica_.tablet.apply_state(position, std::move(state));
   if (!applied) return skip_entry_and_fail_replica(applied.error());
   load_descriptor_from_tablet();
@@ -199,17 +212,29 @@ bool LogApplier::skip_entry_and_fail_replica(const Error& error) {
   skipped_ = true;
   if (change_log_) change_log_->forget_up_to(replica_.core().commit_index());
   replica_.write_receipts.missed_up_to(replica_.core().commit_index());
+  replica_.receipts.missed_up_to(replica_.core().commit_index());
   replica_.host.schedule_replica_repair(replica_.self, error);
   return true;
 }
 
 void LogApplier::load_descriptor_from_tablet() {
-  auto state = sharding::decode_range_descriptor(replica_.tablet.state());
+  auto state = sharding::decode_range_descriptor(descriptor_of_state(replica_.tablet.state()));
   if (!state) return;
   replica_.shape = std::move(*state);
   if (CAIRN_PLANTED("fence-ignored")) replica_.shape.fenced.clear();
   replica_.due_keys.adopt_stored_downtime();
   blank_ = false;
+}
+
+void LogApplier::load_receipts_from_tablet() {
+  const LogIndex applied = replica_.tablet.applied().index;
+  if (auto stored = receipts_of_state(replica_.tablet.state(), replica_.range, applied)) {
+    replica_.write_receipts = std::move(stored->writes);
+    replica_.receipts = std::move(stored->blocking);
+  } else {
+    replica_.write_receipts.missed_up_to(applied);
+    replica_.receipts.missed_up_to(applied);
+  }
 }
 
 bool LogApplier::may_follow() const {
@@ -257,8 +282,7 @@ void LogApplier::end_install(bool ok, const storage::AppliedPosition& position, 
   if (change_log_) change_log_->forget_up_to(position.index);
   load_descriptor_from_tablet();
   if (!replica_.shape.feed.empty()) replica_.due_keys.keep_expired_rows_for_feed(position.time_ms);
-  replica_.receipts.missed_up_to(position.index);
-  replica_.write_receipts.missed_up_to(position.index);
+  load_receipts_from_tablet();
   replica_.clock.followed(position.time_ms, replica_.loop.now());
   replica_.due_keys.choose_expiry_method();
   replica_.log.report_snapshot_installed(

@@ -37,6 +37,9 @@ class LogApplier {
   bool may_follow() const;
   // Returns the prepared writes of transactions. Null: they are not loaded yet, and the call begins to load them.
   const Intents* intents();
+  // The receipts of the applied entries, which a split or a merge passes on.
+  const WriteReceipts& write_receipts() const { return replica_.write_receipts; }
+  const BlockingReceipts& blocking_receipts() const { return replica_.receipts; }
 
   // True: a snapshot at this position may replace the tablet. Between begin_install() and end_install() the replica
   // drops the messages for its consensus core.
@@ -67,6 +70,7 @@ class LogApplier {
   bool apply_descriptor_change(const consensus::Entry& entry, const storage::AppliedPosition& position);
   bool skip_entry_and_fail_replica(const Error& error);
   void load_descriptor_from_tablet();
+  void load_receipts_from_tablet();
 
   ReplicaState& replica_;
   const std::unique_ptr<Leadership>& leadership_;

@@ -591,7 +591,8 @@ WriteStatus TransactionParticipant::status_by_intents(NodeId origin, uint64_t re
   };
   for (const auto& [id, holder] : locks_.holders()) {
     if (std::ranges::none_of(TransactionReceipt::decode_all(holder.receipts), is_asked_for)) continue;
-    const bool is_stuck = replica_.loop.now() >= holder.intent_since + replica_.host.wait_for_leader();
+    const Duration patience = std::max(replica_.host.wait_for_leader(), replica_.host.wait_for_outcome());
+    const bool is_stuck = replica_.loop.now() >= holder.intent_since + patience;
     return is_stuck ? WriteStatus::kCannotTell : WriteStatus::kNotYet;
   }
   return WriteStatus::kNotApplied;

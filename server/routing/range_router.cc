@@ -164,6 +164,13 @@ void RangeRouter::resolve_in_doubt_write(const CommandCall& call, RangeId range,
     forwarding_.add_doubted(stream_of(call.target), range, call, doubt, std::move(reply), redispatch_by_);
 }
 
+void RangeRouter::inquire(InDoubtQuery inquiry) {
+  if (node_.level() < kStoredReceiptsLevel) inquiry.find_heir = {};
+  in_doubt_resolver_.schedule_outcome_query(std::move(inquiry));
+}
+
+Duration RangeRouter::wait_for_outcome() const { return node_.options.wait_for_outcome; }
+
 void RangeRouter::hold_behind(const ReplyTarget& script, RangeId range) {
   if (script.kind == ReplyTarget::Kind::kPeer) peer_commands_.refuse_behind(script, range);
   if (script.kind == ReplyTarget::Kind::kSession && awaited(script)) forwarding_.connections().hold_behind(script);

@@ -116,7 +116,8 @@ class RangeRouter final : DataPlanePart, public ReplicaReplies, private Forwardi
   bool execute_here(RangeId range, const CommandCall& call, std::string& reply) override;
   NodeId leader_of(RangeId range) override;
   void learn_leader(RangeId range, NodeId refuser, NodeId leader) override;
-  void inquire(InDoubtQuery inquiry) override { in_doubt_resolver_.schedule_outcome_query(std::move(inquiry)); }
+  void inquire(InDoubtQuery inquiry) override;
+  Duration wait_for_outcome() const override;
   bool resume(const CommandCall& call, Instant deadline) override { return resume_(call, deadline); }
 
   // Whether the local replica, which may be null, can run the call: it has the keys, and leads or coordinates the

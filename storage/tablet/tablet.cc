@@ -64,9 +64,9 @@ Result<void> TabletImpl::apply(const AppliedPosition& position, std::string_view
 Result<void> TabletImpl::apply_state(const AppliedPosition& position, std::string state) {
   if (position.index < applied_.index) return {};  // replay
   CAIRN_TRY_VOID(apply(position, {}));
-  // The entry may have sealed the memtable.
-  if (!sealed_.empty() && sealed_.back().position.index == position.index) sealed_.back().state = state;
   state_ = std::move(state);
+  // The entry may have sealed the memtable.
+  if (!sealed_.empty() && sealed_.back().position.index == position.index) sealed_.back().state = state_to_persist();
   return {};
 }
 

@@ -45,6 +45,10 @@ class Tablet {
   // Returns the caller's opaque metadata as of applied(), or an empty string. Flushes persist it, and checkpoints
   // include it.
   virtual const std::string& state() const = 0;
+  // Sets what a flush persists in place of state(), for metadata that changes with every entry. `complete` gets state()
+  // when a memtable is sealed. After a restart or a snapshot, state() is what it has returned.
+  using CompleteState = std::function<std::string(const std::string& state)>;
+  void complete_state_by(CompleteState complete) { complete_state_ = std::move(complete); }
   virtual const AppliedPosition& applied() const = 0;
   virtual const AppliedPosition& flushed() const = 0;
 
@@ -147,6 +151,9 @@ class Tablet {
   std::optional<bool> weighs() const { return weighs_; }
 
  protected:
+  std::string state_to_persist() const { return complete_state_ ? complete_state_(state()) : state(); }
+
+  CompleteState complete_state_;
   std::optional<bool> keeps_expired_;  // If unset, TabletStoreOptions::keeps_expired applies.
   std::optional<bool> weighs_ = std::nullopt;
   uint64_t expiry_window_ms_ = 0;

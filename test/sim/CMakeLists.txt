@@ -74,6 +74,7 @@ cairn_seeds(mix 158 210 100 DEEP)
 cairn_seeds(crossing 1 165 500 DEEP)  # These must give every pair of values a verdict, so they are one test.
 cairn_seeds(crossing 170 180 35 DEEP)
 cairn_seeds(directed 101 300 25 DEEP)
+cairn_lives(outages 10 DEEP FLAGS --mode directed --scenario outcomes-outlast-an-outage --seeds 1..20)
 cairn_seeds(backups 13 100 20 DEEP)
 cairn_seeds(steady 2 12 30 DEEP)
 cairn_seeds(zones 7 100 60 DEEP)

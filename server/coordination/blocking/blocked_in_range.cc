@@ -139,9 +139,11 @@ void BlockedInRange::update_verdict_from_reply(uint64_t attempt, std::string_vie
     unsure_ = true;
     verdict_ = reply;
   } else if (is_indeterminate(outcome_of(reply))) {
-    unsure_ = takes_;
+    if (!std::exchange(unsure_, takes_)) outcome_due_ = loop_.now() + node_.options.wait_for_outcome;
     ++losses_;
     verdict_.clear();
+  } else if (outcome_of(reply) == Outcome::kNotApplied && awaits_outcome()) {
+    // This attempt has found no leader. Ending now would leave open whether the lost one has taken an element.
   } else if (is_verdict(reply, Verdict::kUnknown) && !unsure_) {
     // The leader cannot tell whether an earlier attempt popped. But no reply was lost, so this node can, and says so in
     // its next attempt.
@@ -171,6 +173,11 @@ void BlockedInRange::update_verdict_from_reply(uint64_t attempt, std::string_vie
     if (attempt > last_before_loss_ && is_error(reply, kFenced)) unsure_ = false;
     verdict_ = reply;
   }
+}
+
+bool BlockedInRange::awaits_outcome() const {
+  return unsure_ && loop_.now() < outcome_due_ && ticket_.mode != BlockingTicket::Mode::kWithdraw &&
+         end_.value_or(Unblock::kTimeout) == Unblock::kTimeout;
 }
 
 void BlockedInRange::finish_with_verdict() {

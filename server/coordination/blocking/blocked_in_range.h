@@ -42,6 +42,7 @@ class BlockedInRange final : public BlockedCommand {
   void on_attempt_reply(uint64_t attempt, std::string_view reply);
   void on_reply_client_not_queued(uint64_t attempt);
   void update_verdict_from_reply(uint64_t attempt, std::string_view reply);
+  bool awaits_outcome() const;
   void finish_with_verdict();
 
   Shared& shared_;
@@ -54,6 +55,7 @@ class BlockedInRange final : public BlockedCommand {
   size_t under_way_ = 0;           // The number of unanswered attempts.
   size_t losses_ = 0;              // The number of consecutive attempts whose outcome is unknown.
   bool unsure_ = false;            // An attempt whose reply was lost may have popped an element.
+  Instant outcome_due_ = 0;        // While `unsure_`, the command waits until this time for a leader that can tell.
   uint64_t last_before_loss_ = 0;  // The attempts up to this number were sent before the last loss of a reply.
   std::string verdict_;            // The leader's latest answer. The command ends with it once no attempt is under way.
 };

@@ -14,7 +14,8 @@ constexpr Duration kNoticeSilence = 600 * kMillisecond;
 // A stream is quiesced this long after its last notice. It then sends a heartbeat only every rest_rounds() seconds.
 constexpr Duration kStreamRestsAfter = kSecond;
 constexpr Duration kConfirmLimit = 200 * kMillisecond;
-constexpr Duration kSendersRemembered = 60 * kSecond;
+// A PUBLISH may be sent again for as long as a write may be in doubt.
+constexpr Duration kSendersRemembered = kReceiptsKeptMs * kMillisecond;
 constexpr size_t kNoticeFrameBytes = 64u << 10;
 // Limits for the bytes queued for one node. Above the first, PUBLISH is refused. Above the second, frames are dropped.
 constexpr uint64_t kCongestedFrom = 32u << 20, kDroppedFrom = 64u << 20;

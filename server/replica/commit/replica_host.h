@@ -118,6 +118,7 @@ class ReplicaHost {
   virtual const Loop& loop() const = 0;
   virtual uint32_t level() const = 0;  // The cluster level, which says what formats may be used.
   virtual Duration wait_for_leader() const = 0;
+  virtual Duration wait_for_outcome() const = 0;
   // A leader's lease counts only if it lasts beyond the returned time. That excludes promises from before a jump of the
   // clock. If reads may not use leases, only the sole voter of a range has a lease that is long enough for them.
   virtual Instant leases_void_until(bool for_reads) const = 0;

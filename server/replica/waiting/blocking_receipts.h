@@ -5,9 +5,11 @@
 
 #include <list>
 #include <map>
+#include <optional>
 #include <string>
 #include <utility>
 
+#include "server/call/in_doubt_write.h"
 #include "server/commands/blocking/attempt.h"
 
 namespace cairn::server {
@@ -25,7 +27,7 @@ struct Receipt {
 // may concern.
 class BlockingReceipts {
  public:
-  static constexpr uint64_t kKeptMs = 60'000;
+  static constexpr uint64_t kKeptMs = kReceiptsKeptMs;
   static constexpr size_t kBytesMax = 16u << 20;
   // For a longer reply, the receipt says only that the outcome is unknown.
   static constexpr size_t kReplyMax = 1u << 20;
@@ -49,7 +51,11 @@ class BlockingReceipts {
   void store_applied_receipts(LogIndex index, uint64_t time_ms, std::string_view receipts);
   void missed_up_to(LogIndex index) { missed_to_ = std::max(missed_to_, index); }
 
+  std::string encode() const;  // The stored form has the newest applied receipts.
+  static std::optional<BlockingReceipts> decode(std::string_view bytes);
+
  private:
+  void keep_applied_receipt(Receipt receipt);
   void erase_applied_receipt(std::list<Receipt>::iterator receipt);
 
   LogIndex missed_to_;  // Receipts of entries up to this index may be missing.

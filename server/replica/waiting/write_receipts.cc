@@ -2,6 +2,8 @@
 
 #include <algorithm>
 #include <optional>
+#include <ranges>
+#include <vector>
 
 #include "base/assert.h"
 
@@ -11,7 +13,7 @@ constexpr std::string_view kPlainOk = "+OK\r\n";  // The most common reply is no
 constexpr std::string_view kReplyNotKept =
     "-INDETERMINATE the command was applied, but its reply of more than 1048576 bytes was lost with its leader\r\n";
 constexpr size_t kIdleBytesMax = 64U << 10U;
-constexpr size_t kGroupOverhead = 64;
+constexpr size_t kGroupOverhead = 64, kStoredGroupOverhead = 20;
 
 uint64_t zigzag_delta_between(uint64_t from, uint64_t to) { return to >= from ? (to - from) * 2 : (from - to) * 2 - 1; }
 uint64_t apply_zigzag_delta(uint64_t from, uint64_t delta) {
@@ -121,6 +123,7 @@ bool WriteReceipts::is_pending(NodeId origin, uint64_t request) const {
 WriteReceipts::Answer WriteReceipts::settle(NodeId origin, const InDoubtWrite& write) {
   // No leader has term 0, so none can have accepted the write.
   if (write.term.value == 0) return {WriteStatus::kNotApplied};
+  if (write.merged.value != 0) return settle_inherited(origin, write);
   const bool complete = write.after >= missed_to_;
   if (write.request == 0) {
     // If a later entry of the same term is committed, so is everything that its leader proposed before.
@@ -139,7 +142,104 @@ WriteReceipts::Answer WriteReceipts::settle(NodeId origin, const InDoubtWrite& w
   return {complete && write.request > known.forgotten ? WriteStatus::kNotApplied : WriteStatus::kCannotTell};
 }
 
+WriteReceipts::Answer WriteReceipts::settle_inherited(NodeId origin, InDoubtWrite write) {
+  const auto found = inherited_.find(std::exchange(write.merged, {}));
+  std::optional<WriteReceipts> parent = found != inherited_.end() ? decode(found->second.receipts) : std::nullopt;
+  if (!parent) return {WriteStatus::kCannotTell};
+  const Answer answer = parent->settle(origin, write);
+  inherited_reply_ = answer.reply;
+  return {answer.finding, inherited_reply_};
+}
+
+void WriteReceipts::inherit_from(const WriteReceipts& parent) {
+  inherited_.insert(parent.inherited_.begin(), parent.inherited_.end());
+  drop_excess_inherited();
+}
+
+void WriteReceipts::inherit_from_merged(RangeId range, const WriteReceipts& parent, uint64_t now_ms) {
+  inherited_[range] = {now_ms, parent.encode_own()};
+  inherit_from(parent);
+}
+
+void WriteReceipts::drop_excess_inherited() {
+  size_t bytes = 0;
+  for (const auto& [range, parent] : inherited_) bytes += parent.receipts.size();
+  while (bytes > kInheritedBytesMax) {
+    const auto oldest = std::ranges::min_element(inherited_, {}, [](const auto& one) { return one.second.merged_ms; });
+    bytes -= oldest->second.receipts.size();
+    inherited_.erase(oldest);
+  }
+}
+
+std::string WriteReceipts::encode_own() const {
+  std::string out;
+  put_varint(out, missed_to_.value);
+  put_varint(out, last_of_term_.size());
+  for (const auto& [term, index] : last_of_term_) {
+    put_varint(out, term.value);
+    put_varint(out, index.value);
+  }
+  put_varint(out, origins_.size());
+  const auto sharers = std::ranges::count_if(origins_, [](const auto& one) { return !one.second.kept.empty(); });
+  for (const auto& [node, origin] : origins_) {
+    std::vector<const Group*> stored;
+    uint64_t forgotten = origin.forgotten;
+    size_t room = kStoredReceiptBytesMax / static_cast<size_t>(std::max<ptrdiff_t>(sharers, 1));
+    for (size_t at = origin.kept.size(); at-- > 0;) {
+      const Group& group = origin.kept[at];
+      const size_t bytes = group.receipts.size() + kStoredGroupOverhead;
+      if (bytes <= room) {
+        room -= bytes;
+        stored.push_back(&group);
+      } else {
+        forgotten = std::max(forgotten, group.highest);
+      }
+    }
+    for (const uint64_t part : {uint64_t{node.value}, forgotten, stored.size()}) put_varint(out, part);
+    for (const Group* group : stored | std::views::reverse) {
+      put_varint(out, group->highest);
+      put_varint(out, group->time_ms);
+      put_bytes(out, group->receipts);
+    }
+  }
+  return out;
+}
+
+std::string WriteReceipts::encode() const {
+  std::string out = encode_own();
+  for (const auto& [range, parent] : inherited_) {
+    put_varint(out, range.value);
+    put_varint(out, parent.merged_ms);
+    put_bytes(out, parent.receipts);
+  }
+  return out;
+}
+
+std::optional<WriteReceipts> WriteReceipts::decode(std::string_view bytes) {
+  Decoder in(bytes);
+  WriteReceipts all(in.number<LogIndexTag>());
+  for (uint64_t terms = in.varint(); terms > 0 && in.ok(); --terms) {
+    const Term term = in.number<TermTag>();
+    all.last_of_term_[term] = in.number<LogIndexTag>();
+  }
+  for (uint64_t origins = in.varint(); origins > 0 && in.ok(); --origins) {
+    Origin& origin = all.origins_[in.number<NodeIdTag>()];
+    origin.forgotten = in.varint();
+    for (uint64_t groups = in.varint(); groups > 0 && in.ok(); --groups) {
+      origin.kept.push_back({in.varint(), in.varint(), std::string(in.bytes())});
+      all.bytes_ += origin.kept.back().receipts.size() + kGroupOverhead;
+    }
+  }
+  while (in.ok() && !in.at_end()) {
+    const RangeId range = in.number<RangeIdTag>();
+    all.inherited_[range] = {in.varint(), std::string(in.bytes())};
+  }
+  return in.ok() ? std::optional(std::move(all)) : std::nullopt;
+}
+
 void WriteReceipts::store_applied_receipts(LogIndex index, uint64_t time_ms, std::string_view receipts) {
+  if (!inherited_.empty())
+    std::erase_if(inherited_, [&](const auto& parent) { return parent.second.merged_ms + kKeptMs < time_ms; });
   while (!proposed_.empty() && proposed_.front().first <= index) proposed_.pop_front();
   if (receipts.empty()) return;
   Decoder in(receipts);

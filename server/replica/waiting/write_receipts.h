@@ -18,6 +18,7 @@
 #pragma once
 
 #include <map>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -31,12 +32,13 @@ class WriteReceipts {
  public:
   // The recorded reply of a forwarded write is kept this long, unless the forwarding node confirms sooner that it has
   // the reply.
-  static constexpr uint64_t kKeptMs = 60'000;
+  static constexpr uint64_t kKeptMs = kReceiptsKeptMs;
   static constexpr size_t kBytesMax = 16U << 20U;  // Above this size the oldest receipts are dropped.
   // For a longer reply, the receipt says only that the write was applied.
   static constexpr size_t kReplyMax = 1U << 20U;
   static constexpr size_t kIdleReplyMax = 1024;  // A write that has changed nothing gets no receipt for a longer reply.
-  static constexpr size_t kTermsMax = 16;        // The last entry of this many terms is remembered.
+  static constexpr size_t kInheritedBytesMax = 4 * kStoredReceiptBytesMax;  // For all merged ranges together.
+  static constexpr size_t kTermsMax = 16;  // The last entry of this many terms is remembered.
 
   struct Answer {
     WriteStatus finding = WriteStatus::kNotApplied;
@@ -70,6 +72,14 @@ class WriteReceipts {
   void missed_up_to(LogIndex index) { missed_to_ = std::max(missed_to_, index); }
   size_t bytes() const { return bytes_; }
 
+  // The stored form has what answers need of the applied entries. Floors and fences concern only one leader's term.
+  std::string encode() const;
+  static std::optional<WriteReceipts> decode(std::string_view bytes);
+  // Takes over the receipts that `parent` has inherited, for a range that a split or a merge has made of it.
+  void inherit_from(const WriteReceipts& parent);
+  // Also takes over the parent's own receipts. Requires: `range` has merged, so no write can reach its log any more.
+  void inherit_from_merged(RangeId range, const WriteReceipts& parent, uint64_t now_ms);
+
  private:
   // The recorded replies (receipts) for one forwarding node in one log entry.
   struct Group {
@@ -86,6 +96,15 @@ class WriteReceipts {
     LazyQueue<Group> kept;   // The applied receipts, the oldest first.
   };
 
+  // The receipts of a range that has ended in a merge.
+  struct Inherited {
+    uint64_t merged_ms = 0;
+    std::string receipts;  // The result of encode_own().
+  };
+
+  std::string encode_own() const;
+  Answer settle_inherited(NodeId origin, InDoubtWrite write);
+  void drop_excess_inherited();
   void drop_unproposed();
   void drop_oldest(Origin& origin);
   void record_last_index_of_term(Term term, LogIndex index);
@@ -96,6 +115,8 @@ class WriteReceipts {
   // For each recent term, the newest applied entry that the leader of that term had proposed.
   std::map<Term, LogIndex> last_of_term_;
   LazyQueue<std::pair<LogIndex, std::string>> proposed_;  // The receipts of entries that are not applied yet.
+  std::map<RangeId, Inherited> inherited_;
+  std::string inherited_reply_;  // The last answer of settle_inherited() points into this.
   size_t open_bytes_ = 0;
   size_t bytes_ = 0;  // The size of the applied receipts of all origins.
 };

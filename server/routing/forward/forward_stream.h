@@ -20,7 +20,8 @@ namespace cairn::server {
 struct ForwardedCommandState {
   Instant arrived = 0;  // When the command was added, or later if it had to wait for an earlier one before it was sent.
   Instant deadline = 0;
-  uint64_t request = 0;  // The number under which the command was sent to `peer`; 0 while it waits.
+  Instant outcome_due = 0;  // Its client waits this long for an outcome that is in doubt. 0: it was never in doubt.
+  uint64_t request = 0;     // The number under which the command was sent to `peer`; 0 while it waits.
   RangeId range;
   NodeId peer;
   NodeId hop;  // The first node on the path to `peer`: a relay, or `peer` itself.

@@ -11,6 +11,7 @@
 #include "server/call/internal_commands.h"
 #include "server/call/outcome.h"
 #include "server/call/trace/trace_recorder.h"
+#include "server/call/transaction_steps.h"
 #include "server/commands/leaving.h"
 #include "server/commands/rows/level.h"
 #include "server/commands/scripting/script_call.h"
@@ -64,6 +65,17 @@ bool may_have_published(const auto& item) {
 
 std::string_view refusal_for(const auto& item, std::string_view refusal) {
   return may_have_published(item) ? kLost : refusal;
+}
+
+// Whether a client would get INDETERMINATE if the outcome of this command stayed unknown. The node's other calls are
+// repeated by their senders, and a transaction that has not reached its deciding step has certainly not committed.
+bool decides_reply_to_client(const OwnedCommand& command) {
+  const CommandSpec* spec = command.spec();
+  if (command.target().kind == ReplyTarget::Kind::kSession || !is_internal(spec->name)) return true;
+  if (spec != &kShareStep && spec != &kShareDeletingStep) return spec == &kCoordinateWritesCommand;
+  std::vector<std::string_view> argv;
+  const auto step = PrepareRequest::decode(TransactionStep::of(command.call(argv).argv).body);
+  return step && step->decides;
 }
 
 [[gnu::noinline]] void trace_answer(const Loop& loop, const OwnedCommand& command, RangeId range, NodeId from,
@@ -431,7 +443,43 @@ void Forwarding::inquire(Stream& stream, Item& item, const InDoubtWrite& doubt, 
     settle(request, finding, reply.empty() ? kept : reply);
   };
   const Consistency level = item.is_write() ? item.command.target().consistency : Consistency::kQuorum;
-  host_.inquire({item.range, doubt, level, std::max(item.deadline, stream.patient_until), std::move(done)});
+  InDoubtQuery query{item.range, doubt, level, std::max(item.deadline, stream.patient_until), std::move(done)};
+  if (item.is_write()) begin_wait_for_outcome(item);
+  query.is_awaited = [this, request = item.request] {
+    const auto found = requests_.find(request);
+    return found != requests_.end() && awaits_outcome(found->second.stream->first.first, *found->second.item);
+  };
+  query.find_heir = [this, request = item.request] { return find_heir(request); };
+  host_.inquire(std::move(query));
+}
+
+// The time counts from the first doubt, so leaders that keep failing cannot hold a command for ever.
+void Forwarding::begin_wait_for_outcome(Item& item) const {
+  if (item.outcome_due == 0 && decides_reply_to_client(item.command))
+    item.outcome_due = loop_.now() + host_.wait_for_outcome();
+}
+
+bool Forwarding::awaits_outcome(uint64_t session, const Item& item) const {
+  return loop_.now() < item.outcome_due && !closed(session);
+}
+
+// The answer of a leader is overdue. True: the command is a write whose outcome is still being asked for.
+bool Forwarding::waits_on_for_outcome(uint64_t session, Stream& stream, Item& unanswered) {
+  if (!unanswered.is_write() || !(unanswered.asking || unanswered.log)) return false;
+  begin_wait_for_outcome(unanswered);
+  if (!awaits_outcome(session, unanswered)) return false;
+  if (!unanswered.asking)
+    inquire(stream, unanswered, {unanswered.log->term, unanswered.log->commit, unanswered.request});
+  return true;
+}
+
+std::optional<RangeId> Forwarding::find_heir(uint64_t request) {
+  const auto found = requests_.find(request);
+  if (found == requests_.end()) return std::nullopt;
+  const Item& item = *found->second.item;
+  const Destination heir = host_.destination(item.command, item.range);
+  const bool has_range = heir.kind == Destination::Kind::kRange || heir.kind == Destination::Kind::kSplit;
+  return has_range ? std::optional(heir.range) : std::nullopt;
 }
 
 void Forwarding::settle(uint64_t request, WriteStatus finding, std::string_view reply) {
@@ -441,7 +489,10 @@ void Forwarding::settle(uint64_t request, WriteStatus finding, std::string_view 
   if (finding == WriteStatus::kApplied) return answered(asked, reply);
   // A forwarded read may run again whatever became of it, unless a later write has overtaken it.
   if (finding == WriteStatus::kNotApplied || (asked.item->log && !asked.item->is_write())) {
-    take_back(asked.stream->second, *asked.item);
+    // The range has a leader again, so the time for which the write was in doubt is no reason to refuse it.
+    Item& item = *asked.item;
+    item.deadline = std::max(item.deadline, std::min(loop_.now() + wait_for_leader_, item.outcome_due));
+    take_back(asked.stream->second, item);
     return pump_later(0);
   }
   if (!asked.item->is_write()) return answered(asked, kNoAnswer);
@@ -561,6 +612,10 @@ void Forwarding::give_back(bool sent, const std::function<bool(const Item&)>& lo
       if (may_have_run) fences_.add(*item);
       take_back(stream, *item);
       item->doubted = item->doubted || sent;
+      if (may_have_published(*item)) {  // Sending it again is the only way to a known outcome.
+        begin_wait_for_outcome(*item);
+        item->deadline = std::max(item->deadline, item->outcome_due);
+      }
       if (!may_have_run && !too_often && loop_.now() < std::max(item->deadline, stream.patient_until)) {
         ++at;
         continue;
@@ -693,7 +748,8 @@ void Forwarding::expire(const Key& key) {
     const bool spared = !sent && (behind_work || connections_.follows_script(item->command.target())) &&
                         !CAIRN_PLANTED("deadline-counts-queueing");
     if (spared && !stream.refused) break;  // So are all behind it.
-    if (spared || now < (sent ? answer_due(stream, *item) : item->deadline)) {
+    if (spared || now < (sent ? answer_due(stream, *item) : item->deadline) ||
+        (sent && waits_on_for_outcome(key.first, stream, *item))) {
       ++at;
       continue;
     }

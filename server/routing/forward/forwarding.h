@@ -20,7 +20,8 @@
 // reads of its stream ask for receipts as writes do, and no write waits for those reads.
 //
 // A command is given up when its stream has had no leader for cluster.wait_for_leader. The time behind earlier commands
-// that a leader works on does not count, and neither does the time in a leader's queue.
+// that a leader works on does not count, and neither does the time in a leader's queue. A client's write that is in
+// doubt cannot be refused, so it waits for cluster.wait_for_outcome, unless the client closes its connection.
 #pragma once
 
 #include <boost/unordered/unordered_flat_map.hpp>
@@ -133,6 +134,10 @@ class Forwarding {
   void credit_time_at_leader(Stream& stream, const Item& item);
   void script_answered(uint64_t session);
   void inquire(Stream& stream, Item& item, const InDoubtWrite& doubt, std::string kept_reply = {});
+  void begin_wait_for_outcome(Item& item) const;
+  bool awaits_outcome(uint64_t session, const Item& item) const;
+  bool waits_on_for_outcome(uint64_t session, Stream& stream, Item& unanswered);
+  std::optional<RangeId> find_heir(uint64_t request);
   void settle(uint64_t request, WriteStatus finding, std::string_view reply);
   void raise_floor();
   void give_back(bool sent, const std::function<bool(const Item&)>& lost);

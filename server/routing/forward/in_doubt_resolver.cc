@@ -9,6 +9,7 @@
 namespace cairn::server {
 namespace {
 constexpr Duration kAskAgainAfter = 5 * kMillisecond;
+constexpr Duration kAskAgainPastDeadline = 50 * kMillisecond;
 constexpr Duration kPatienceWhileItRuns = 2 * kSecond;
 
 bool reply_has_write_status(const ReplyHead& head, WriteStatus status) {
@@ -22,11 +23,17 @@ void InDoubtResolver::schedule_outcome_query(InDoubtQuery query) {
 }
 
 void InDoubtResolver::query_write_outcome(const Shared& query) {
-  if (loop_.now() >= query->deadline) return query->done(WriteStatus::kCannotTell, {});
+  const bool is_late = loop_.now() >= query->deadline;
+  if (is_late && !(query->is_awaited && query->is_awaited())) return query->done(WriteStatus::kCannotTell, {});
   const std::string write = query->doubt.encode();
   const std::array<std::string_view, 2> argv{kOutcomeCommand.name, write};
-  ask_({&kOutcomeCommand, argv, {}, 2, {{}, query->consistency}}, query->range, query->deadline,
+  ask_({&kOutcomeCommand, argv, {}, 2, {{}, query->consistency}}, query->range, is_late ? kNever : query->deadline,
        [this, query](std::string_view reply) { report_outcome_or_retry(query, reply); });
+}
+
+void InDoubtResolver::ask_again(const Shared& query) {
+  loop_.run_after(loop_.now() < query->deadline ? kAskAgainAfter : kAskAgainPastDeadline,
+                  [this, query] { query_write_outcome(query); });
 }
 
 void InDoubtResolver::report_outcome_or_retry(const Shared& query, std::string_view reply) {
@@ -39,11 +46,16 @@ void InDoubtResolver::report_outcome_or_retry(const Shared& query, std::string_v
       !query->only_fences) {  // Forwarding limits the time that the write itself may take
     InDoubtQuery longer = *query;
     longer.deadline = std::max(longer.deadline, loop_.now() + kPatienceWhileItRuns);
-    return void(loop_.run_after(
-        kAskAgainAfter, [this, next = std::make_shared<const InDoubtQuery>(longer)] { query_write_outcome(next); }));
+    return ask_again(std::make_shared<const InDoubtQuery>(std::move(longer)));
   }
-  if (outcome == Outcome::kUnknown || outcome == Outcome::kNotApplied)
-    return void(loop_.run_after(kAskAgainAfter, [this, query] { query_write_outcome(query); }));
+  if (outcome == Outcome::kUnknown || outcome == Outcome::kNotApplied) return ask_again(query);
+  if (const auto heir = outcome == Outcome::kRangeChanged && query->find_heir ? query->find_heir() : std::nullopt) {
+    InDoubtQuery moved = *query;
+    if (moved.doubt.merged.value == 0) moved.doubt.merged = query->range;
+    moved.range = *heir;
+    // This node's map may still name the range that has merged. A leader of that one cannot answer for an heir.
+    return ask_again(*heir == query->range ? query : std::make_shared<const InDoubtQuery>(std::move(moved)));
+  }
   query->done(WriteStatus::kCannotTell, {});
 }
 

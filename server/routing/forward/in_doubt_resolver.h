@@ -4,6 +4,7 @@
 
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string_view>
 
 #include "server/call/command_call.h"
@@ -22,6 +23,9 @@ struct InDoubtQuery {
   std::function<void(WriteStatus, std::string_view reply)> done;
   // Any answer of a leader ends the query, because only its fence is wanted. A write that still runs gives kCannotTell.
   bool only_fences = false;
+  std::function<bool()> is_awaited = {};  // While this returns true, the query continues past its deadline.
+  // Returns the range that has the write's key, now that `range` has merged. None: no other range can be asked.
+  std::function<std::optional<RangeId>()> find_heir = {};
 };
 
 // Thread safety: on the range loop.
@@ -36,6 +40,7 @@ class InDoubtResolver {
  private:
   using Shared = std::shared_ptr<const InDoubtQuery>;
   void query_write_outcome(const Shared& query);
+  void ask_again(const Shared& query);
   void report_outcome_or_retry(const Shared& query, std::string_view reply);
 
   const Loop& loop_;

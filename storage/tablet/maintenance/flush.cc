@@ -21,7 +21,7 @@ bool TabletImpl::seal() {
   const bool keep_order = mutable_->keeps_order();
   if (census_) census_->sealing();
   mutable_->seal();
-  sealed_.push_back({std::move(mutable_), applied_, mutable_clear_, {}, state_});
+  sealed_.push_back({std::move(mutable_), applied_, mutable_clear_, {}, state_to_persist()});
   mutable_ = new_memtable(keep_order);
   mutable_clear_ = 0;
   if (census_) census_->sealed(mutable_->id());

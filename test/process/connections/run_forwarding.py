@@ -18,7 +18,7 @@ WAIT = 5.0  # cluster.wait_for_leader
 
 def majority_lost(workspace):
     """Commands for a range without a majority fail in time on every node, also on one without a replica."""
-    cluster = Cluster(workspace.sub("majority"), 5, {"cluster.redirect": "never"}).start()
+    cluster = Cluster(workspace.sub("majority"), 5, {"cluster.redirect": "never", "cluster.wait_for_outcome": "5s"}).start()
     lost = cluster.ranges()[0]
     ports = {n["id"]: int(n["client_addr"].rsplit(":", 1)[1]) for n in json.loads(http_get(cluster.nodes[0].admin, "/v1/nodes"))}
     held = [ports[r["node"]] for r in lost["replicas"]]

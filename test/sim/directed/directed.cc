@@ -12,6 +12,7 @@
 #include "sharding/slot.h"
 #include "test/sim/directed/long_scripts.h"
 #include "test/sim/directed/lost_coordinators.h"
+#include "test/sim/directed/outages.h"
 #include "test/sim/directed/small_disks.h"
 #include "test/sim/directed/spread_cluster.h"
 #include "test/sim/directed/troubled_leaders.h"
@@ -400,6 +401,7 @@ constexpr auto kDirectedScenarios = std::to_array<DirectedScenario>({
     {"snapshot-loses-its-first-lock", &snapshot_loses_its_first_lock},
     {"closed-client-meets-a-transfer-behind-a-slow-command", &closed_client_meets_a_transfer_behind_a_slow_command},
     {"abandoned-write-ends-with-its-leader", &abandoned_write_ends_with_its_leader},
+    {"outcomes-outlast-an-outage", &outcomes_outlast_an_outage},
 });
 
 const DirectedScenario& choose_scenario(uint64_t seed, std::string_view name) {

@@ -2,6 +2,8 @@
 
 #include <catch2/catch.hpp>
 
+#include "server/replica/waiting/stored_receipts.h"
+
 namespace cairn::server {
 namespace {
 
@@ -22,6 +24,12 @@ struct ReceiptsOfTwo {
     REQUIRE(leader.admit(kOrigin, request, floor));
     leader.add_to_next_entry(kOrigin, request, reply);
     commit(propose());
+  }
+  void restart_follower() {
+    auto stored = receipts_of_state(state_with_receipts("", RangeId{1}, index, follower, BlockingReceipts(index)),
+                                    RangeId{1}, index);
+    REQUIRE(stored);
+    follower = std::move(stored->writes);
   }
   WriteReceipts::Answer ask(uint64_t request) { return follower.settle(kOrigin, {term, LogIndex{10}, request}); }
 
@@ -99,6 +107,41 @@ TEST_CASE_METHOD(ReceiptsOfTwo, "receipts of writes that change nothing take bou
   for (uint64_t request = 1; request < 100'000; ++request)
     leader.add_for_noop_write(kOrigin, request, "$-1\r\n", false);
   CHECK(leader.open_bytes() < 70'000);
+}
+
+TEST_CASE_METHOD(ReceiptsOfTwo, "a receipt that is too large to be stored is not taken for a write that never ran") {
+  write(1, std::string(kStoredReceiptBytesMax, 'x'));
+  write(2, ":2\r\n");
+  restart_follower();
+  CHECK(ask(1).finding == WriteStatus::kCannotTell);
+  CHECK(ask(2).reply == ":2\r\n");
+  CHECK(ask(3).finding == WriteStatus::kNotApplied);
+}
+
+TEST_CASE_METHOD(ReceiptsOfTwo, "a merged range tells the entries of its parents apart, until their receipts expire") {
+  write(1, ":1\r\n");
+  WriteReceipts merged(LogIndex{50});
+  merged.inherit_from_merged(RangeId{1}, follower, time_ms);
+  merged.inherit_from_merged(RangeId{2}, WriteReceipts(LogIndex{10}), time_ms);
+  const auto own_entry_in = [&](uint64_t range) {
+    return merged.settle(kOrigin, {term, LogIndex{10}, 0, RangeId{range}}).finding;
+  };
+  CHECK(own_entry_in(1) == WriteStatus::kApplied);
+  CHECK(own_entry_in(2) == WriteStatus::kNotApplied);
+  CHECK(own_entry_in(3) == WriteStatus::kCannotTell);
+  merged.store_applied_receipts(LogIndex{51}, time_ms + WriteReceipts::kKeptMs + 1, {});
+  CHECK(own_entry_in(2) == WriteStatus::kCannotTell);
+}
+
+TEST_CASE_METHOD(ReceiptsOfTwo, "stored receipts have the documented bytes, and count only for their range and entry") {
+  time_ms = 100;
+  write(1, ":1\r\n");
+  const std::string state = state_with_receipts("descriptor", RangeId{1}, index, follower, BlockingReceipts(index));
+  using namespace std::string_literals;
+  CHECK(state == "\x80\x01\x0b\x11\x0a\x01\x03\x0b\x01\x02\x00\x01\x01\x64\x06\x02\x04:1\r\n\x01\x0b"s + "descriptor");
+  CHECK(descriptor_of_state(state) == "descriptor");
+  CHECK_FALSE(receipts_of_state(state, RangeId{2}, index));
+  CHECK_FALSE(receipts_of_state(state, RangeId{1}, index.next()));
 }
 
 }  // namespace
