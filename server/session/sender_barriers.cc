@@ -95,13 +95,14 @@ bool CommandSender::may_pipeline_behind_cross_range(const Invocation& command) c
          is_across(places_.of_keys(spec, command.argv));
 }
 
-// A client that accepts stale reads does not pay for locks.
+// A client that accepts stale reads does not pay for locks. A large deletion goes in parts, so that it can free space
+// whatever the limits of a transaction are. A read that exceeds those is refused, because its parts could be torn.
 std::optional<KeyPlace> CommandSender::place_for_atomic_multi_key(const CommandSpec& spec, Argv argv) const {
   constexpr size_t kKeysMax = 10'000, kBytesMax = 16U << 20;
-  if (argv.size() == 2 || argv.size() > 1 + kKeysMax || (spec.flags & kTakesSamples) != 0) return std::nullopt;
+  if (argv.size() == 2 || (spec.flags & kTakesSamples) != 0 || !sink_.runs_across_ranges()) return std::nullopt;
   const Consistency level = prefixes_.with.value_or(client_.reads);
   const bool on_followers = level == Consistency::kDefault ? client_.read_only : level >= Consistency::kOne;
-  if (!sink_.runs_across_ranges() || ((spec.flags & kWrite) == 0 && on_followers) || bytes_of(argv) > kBytesMax)
+  if ((spec.flags & kWrite) != 0 ? argv.size() > 1 + kKeysMax || bytes_of(argv) > kBytesMax : on_followers)
     return std::nullopt;
   const auto place = places_.of_keys(spec, argv);
   return place && place->slot == kAcrossRanges ? place : std::nullopt;

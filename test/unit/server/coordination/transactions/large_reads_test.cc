@@ -1,0 +1,56 @@
+// Reads of many keys see all or nothing of a transaction that runs meanwhile.
+#include <catch2/catch.hpp>
+
+#include "test/support/quiet_range.h"
+
+namespace cairn::server {
+namespace {
+
+// Exactly one of the keys `job:a` and `job:b` exists at every moment. They lie in different ranges, unless there is
+// one.
+struct RenamedKey : test::QuietRange {
+  explicit RenamedKey(uint32_t ranges = 6, bool whole = false)
+      : QuietRange([=](size_t /*node*/, NodeOptions& options) {
+          options.balance = false;
+          options.ranges = ranges;
+          options.whole = whole;
+        }) {
+    REQUIRE((ranges == 1 || range_of("job:a") != range_of("job:b")));
+    Words fill{"MSET", "job:a", "1"};
+    for (int i = 0; i < 3000; ++i) fill.insert(fill.end(), {"other" + std::to_string(i), "1"});
+    REQUIRE(last_reply(renamer, {fill}) == "+OK\r\n");
+    h.frame_delay = kMillisecond;
+  }
+  // Returns the reply to a command during which the key has been renamed as often as possible.
+  std::string while_renaming(Session& reader, const Words& command) {
+    send(reader, {command});
+    std::string reply;
+    for (size_t length = 0; reply_length(reply, length) != ReplyState::kComplete; reply += take(reader)) {
+      REQUIRE(last_reply(renamer, {{"RENAME", name, other_name}}) == "+OK\r\n");
+      std::swap(name, other_name);
+    }
+    return reply;
+  }
+
+  Session& renamer = client(*nodes[1]);
+  std::string name = "job:a", other_name = "job:b";
+};
+
+TEST_CASE("EXISTS and TOUCH of more than 10,000 keys count a renamed key once") {
+  RenamedKey c;
+  auto command = RenamedKey::numbered({GENERATE("EXISTS", "TOUCH"), "job:a", "job:b"}, 10'001);
+  for (test::HarnessNode* node : c.nodes) CHECK(c.while_renaming(c.client(*node), command) == ":1\r\n");
+}
+
+TEST_CASE("MGET of more than 10,000 keys is one transaction") {
+  RenamedKey c;
+  const auto& counted = c.nodes[0]->node->data_plane().counters().transactions;
+  const uint64_t before = counted.read.get();
+  const std::string reply =
+      c.while_renaming(c.client(*c.nodes[0]), RenamedKey::numbered({"MGET", "job:a", "job:b"}, 20'000));
+  CHECK((reply.starts_with("*20002\r\n$1\r\n1\r\n$-1\r\n") || reply.starts_with("*20002\r\n$-1\r\n$1\r\n1\r\n")));
+  CHECK(counted.read.get() == before + 1);
+}
+
+}  // namespace
+}  // namespace cairn::server
