@@ -9,6 +9,9 @@
 namespace cairn::server {
 namespace {
 
+// Keys that share a hash cause needless invalidations, which this number makes rare.
+constexpr size_t kChangeHashes = 65536;
+
 // A notice names the writing connection only on that connection's node, so the node part of the id is ignored.
 bool is_writing_session(uint64_t session, uint64_t writer) {
   return writer != 0 && own_part_of(session) == own_part_of(writer);
@@ -154,6 +157,25 @@ void ClientTracking::track_key_read(uint64_t session, uint64_t sequence, std::st
   }
 }
 
+std::optional<TrackedCall> ClientTracking::track_script(uint64_t session, uint64_t sequence) {
+  const Mode* mode = find(session);
+  if (mode == nullptr || !mode->reads) return std::nullopt;
+  latest_changes_.resize(kChangeHashes);
+  return TrackedCall{session, sequence, changes_};
+}
+
+void ClientTracking::track_script_reads(const ScriptReads& reads) {
+  const TrackedCall& call = reads.call;
+  const Mode* mode = find(call.session);
+  if (mode == nullptr || mode->broadcast || latest_changes_.empty()) return;
+  if (!reads.is_complete) hub_.listeners.queue_for_delivery({.kind = Notice::Kind::kCacheVoid, .number = call.session});
+  for (const std::string& key : reads.keys) {
+    track_key_read(call.session, call.sequence, key);
+    if (latest_changes_[hash_of_key(key) % kChangeHashes] > call.changes)
+      hub_.listeners.queue_for_delivery({.kind = Notice::Kind::kChanged, .name = key});
+  }
+}
+
 void ClientTracking::apply_invalidation_or_redirect(const Notice& notice) {
   const auto answer_broken = [&] {
     if (!is_session_on_other_node(notice.sender)) return mark_and_report_broken_redirect(notice.sender, notice.number);
@@ -166,7 +188,7 @@ void ClientTracking::apply_invalidation_or_redirect(const Notice& notice) {
     case Notice::Kind::kAllChanged:
       for (const uint64_t target : targets_) send_to_redirect_target(target, {});
       return invalidate_all_clients();
-    case Notice::Kind::kRightsChanged:
+    case Notice::Kind::kCacheVoid:
       if (Session* session = tracks(notice.number) ? hub_.find(notice.number) : nullptr)
         send_invalidation(*session, {}, true);
       return;
@@ -193,7 +215,11 @@ bool ClientTracking::should_skip_own_write(uint64_t session, const Change& chang
 }
 
 void ClientTracking::invalidate_changed_keys(const Change& change) {
-  for (const std::string& key : change.keys) invalidate_key_for_readers(key, change);
+  ++changes_;
+  for (const std::string& key : change.keys) {
+    if (!latest_changes_.empty()) latest_changes_[hash_of_key(key) % kChangeHashes] = changes_;
+    invalidate_key_for_readers(key, change);
+  }
   if (prefixes_.empty()) return;
   const std::vector<std::string_view> all = sorted_keys(change);
   std::vector<std::string_view> kept;
@@ -276,7 +302,7 @@ void ClientTracking::invalidate_key_for_readers(const std::string& key, const Ch
 
 void ClientTracking::invalidate_after_acl_change(const Session& session) {
   if (tracks(session.id()))
-    hub_.listeners.queue_for_delivery({.kind = Notice::Kind::kRightsChanged, .number = session.id()});
+    hub_.listeners.queue_for_delivery({.kind = Notice::Kind::kCacheVoid, .number = session.id()});
 }
 
 void ClientTracking::invalidate_all_clients() {

@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "server/commands/rows/notice.h"
+#include "server/commands/scripting/script_reads.h"
 
 namespace cairn::server {
 
@@ -66,6 +67,11 @@ class ClientTracking {
 
   // Notes that the command with this sequence is about to read the key.
   void track_key_read(uint64_t session, uint64_t sequence, std::string_view key);
+  // Notes that the command with this sequence is about to run a script. The result, if any, must travel with the
+  // script.
+  std::optional<TrackedCall> track_script(uint64_t session, uint64_t sequence);
+  // Tracks the keys that such a script has read. Those that may have changed since it was sent are invalidated.
+  void track_script_reads(const ScriptReads& reads);
   // Notes that the command with this sequence is about to change all keys.
   void flushes(uint64_t session, uint64_t sequence) {
     if (Mode* mode = find(session)) mode->flush = sequence;
@@ -101,6 +107,10 @@ class ClientTracking {
   std::unordered_map<std::string, Readers> readers_;  // The readers of each key. Some of them may be gone.
   size_t reads_ = 0, key_bytes_ = 0;
   uint64_t bytes_max_ = UINT64_MAX;
+  // A change can be heard of before the report of a script that has read the old value. So this table has the number of
+  // the latest change for each hash of a key. It is empty until a tracking connection runs a script.
+  std::vector<uint64_t> latest_changes_;
+  uint64_t changes_ = 0;
   std::set<uint64_t> targets_;  // Connections of this node that get the invalidations for a connection of another node.
 };
 

@@ -86,6 +86,7 @@ std::vector<Session*> SessionHub::in_order() const {
 void SessionHub::script_has_run(std::string_view calls) {
   const ScriptCommandStats script = ScriptCommandStats::decode(calls);
   if (stats != nullptr) stats->count_script_calls(script);
+  if (script.reads) listeners.tracking.track_script_reads(*script.reads);
   for (const auto& [reason, object] : script.denials.each)
     note_denial({reason, "lua", object, script.denials.user, {}}, find(script.denials.session));
 }

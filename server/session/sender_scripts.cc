@@ -54,7 +54,8 @@ struct ResolvedScript {
 Result<ResolvedScript> build_internal_script_command(SessionHub& hub, const ClientState& client,
                                                      const KeyLocator& places, const CommandSpec& spec, Argv argv,
                                                      const Selection& selected, KeyspaceId keyspace, uint8_t options,
-                                                     std::string& header, std::vector<std::string_view>& words) {
+                                                     std::string& header, std::vector<std::string_view>& words,
+                                                     std::optional<TrackedCall> tracked = {}) {
   const bool function = spec.form == CommandForm::kFunction, whole = places.is_whole(keyspace);
   const std::string_view bad_count = script_numkeys_error(argv, function);
   // Redis checks the function's name, and the length of a SHA-1, before the number of keys.
@@ -82,11 +83,19 @@ Result<ResolvedScript> build_internal_script_command(SessionHub& hub, const Clie
     call.options |= ScriptCall::kRestricted;
     call.rights = {client.login.user->name, client.login.user->encoded_selectors, client.id};
   }
+  call.tracked = tracked;
   header = call.header();
   words.reserve(argv.size() + 1);
   words = {carrier->name, header, found.program.text};
   words.insert(words.end(), argv.begin() + 2, argv.end());
   return ResolvedScript{carrier, found.shared_text, found.program.sha};
+}
+
+// The script is part of the next command that gets a slot in `replies`.
+std::optional<TrackedCall> track_next_script(CommandSink& sink, const ClientState& client, const ReplyQueue& replies) {
+  ClientTracking& tracking = sink.hub().listeners.tracking;
+  if (tracking.connections() == 0 || sink.level() < kScriptReadsLevel) return std::nullopt;
+  return tracking.track_script(client.id, replies.oldest() + replies.size());
 }
 
 // Returns the command in a form that queues can hold without copying the script's text, or null if that is not
@@ -120,9 +129,9 @@ void CommandSender::send_script(const CommandSpec& spec, Argv argv) {
   std::string header;
   std::vector<std::string_view> resolved_words;
   const Account account{{&spec, nullptr, argv}};
-  const auto resolved = build_internal_script_command(hub_, client_, places_, spec, argv, places_.selection(),
-                                                      place ? place->keyspace : places_.selection().keyspace,
-                                                      unplaced ? ScriptCall::kUnplaced : 0, header, resolved_words);
+  const auto resolved = build_internal_script_command(
+      hub_, client_, places_, spec, argv, places_.selection(), place ? place->keyspace : places_.selection().keyspace,
+      unplaced ? ScriptCall::kUnplaced : 0, header, resolved_words, track_next_script(sink_, client_, replies_));
   if (!resolved) return answer_error(resolved.error().message);
   if (!place) return answer_error(places_.apart_error(spec, argv));
   if (!keyless && redirected(spec, *place)) return;
@@ -217,8 +226,9 @@ std::string CommandSender::queued_script(const QueuedCommand& command, KeyPlace 
   std::vector<std::string_view> argv, words;
   (void)read_words(command.words, argv);
   std::string header, out;
-  const auto carrier = build_internal_script_command(hub_, client_, places_, *command.spec, argv, command.selected,
-                                                     place.keyspace, 0, header, words);
+  const auto carrier =
+      build_internal_script_command(hub_, client_, places_, *command.spec, argv, command.selected, place.keyspace, 0,
+                                    header, words, track_next_script(sink_, client_, replies_));
   if (!carrier) {
     header = ScriptCall{ScriptCall::kFailed, {}}.header();
     words = {kScriptReadingCommand.name, header, carrier.error().message, "0"};

@@ -53,7 +53,8 @@ struct Notice {
     kRedirectedAll = 25,   // A redirected invalidation of all keys.
     kRedirectBroken = 26,  // The connection `number`, to which invalidations are redirected, does not exist.
     kRedirectedKeys = 27,  // A redirected invalidation of the keys that `data` has as words.
-    kRightsChanged = 28,   // The rights of the connection `number` have changed. This notice never leaves its node.
+    kCacheVoid = 28,       // The connection `number` must drop all that it caches. This notice never leaves its node.
+
   };
   static constexpr uint16_t kNoSlot = 0xFFFF;
   // As the `slot` of a kChanged notice, this says that the next notice names another key of the same write.

@@ -9,6 +9,8 @@
 namespace cairn::server {
 namespace {
 constexpr int kKeyCountAt = 3;
+// All bits of the options are taken. No call has both of these, so together they say that a TrackedCall follows.
+constexpr uint8_t kTrackedBits = ScriptCall::kFailed | ScriptCall::kSingleCommand;
 
 EvalStatus evaluate_script(EvalContext& ctx, Argv argv) {
   const auto call = ScriptCall::parse(argv);
@@ -27,13 +29,16 @@ constexpr CommandSpec internal_script_spec(std::string_view name, uint64_t flags
 std::string ScriptCall::header() const {
   std::string out;
   out.reserve(3 + program.sha.size() + program.function.size());
-  put_u8(out, options);
+  put_u8(out, tracked ? options | kTrackedBits : options);
   put_bytes(out, program.sha);
   put_bytes(out, program.function);
   if ((options & kRestricted) != 0) {
     put_bytes(out, rights.user);
     put_bytes(out, rights.selectors);
     put_varint(out, rights.session);
+  }
+  if (tracked) {
+    for (const uint64_t number : {tracked->session, tracked->sequence, tracked->changes}) put_varint(out, number);
   }
   return out += prefixes;
 }
@@ -57,6 +62,10 @@ std::optional<ScriptCall> ScriptCall::parse(Argv argv) {
   Decoder in(argv[1]);
   ScriptCall call{in.u8(), {argv[kTextAt], in.bytes(), in.bytes()}};
   if ((call.options & kRestricted) != 0) call.rights = {in.bytes(), in.bytes(), in.varint()};
+  if ((call.options & kTrackedBits) == kTrackedBits) {
+    call.options &= static_cast<uint8_t>(~kTrackedBits);
+    call.tracked = TrackedCall{in.varint(), in.varint(), in.varint()};
+  }
   if (!in.ok() || static_cast<size_t>(keys) > rest.size()) return std::nullopt;
   call.prefixes = in.rest();
   call.allows_oom = argv[0] == kScriptDeletingCommand.name;

@@ -8,6 +8,7 @@
 #include <string_view>
 
 #include "server/commands/command.h"
+#include "server/commands/scripting/script_reads.h"
 #include "server/lua/vm/engine.h"
 
 namespace cairn::server {
@@ -41,6 +42,8 @@ struct ScriptCall {
     uint64_t session = 0;
   };
   Rights rights = {};
+  // Set if the caller caches the result (CLIENT TRACKING). The script then reports the keys that it reads.
+  std::optional<TrackedCall> tracked = {};
   bool allows_oom = false;  // The script has the flag `allow-oom`. The name of its command tells that.
 
   bool is_key_in_allowed_prefixes(std::string_view key) const;

@@ -42,7 +42,7 @@ std::string ScriptCommandStats::encode() const {
     put_bytes(out, kind);
     put_varint(out, number);
   }
-  if (denials.each.empty()) return out;
+  if (denials.each.empty() && !reads) return out;
   put_bytes(out, "");
   put_bytes(out, denials.user);
   put_varint(out, denials.session);
@@ -50,6 +50,12 @@ std::string ScriptCommandStats::encode() const {
     put_bytes(out, reason);
     put_bytes(out, object);
   }
+  if (!reads) return out;
+  put_bytes(out, "");
+  for (const uint64_t number : {reads->call.session, reads->call.sequence, reads->call.changes})
+    put_varint(out, number);
+  put_u8(out, reads->is_complete ? 1 : 0);
+  for (const std::string& key : reads->keys) put_bytes(out, key);
   return out;
 }
 
@@ -69,7 +75,13 @@ ScriptCommandStats ScriptCommandStats::decode(std::string_view bytes) {
     if (const uint64_t number = in.varint(); in.ok()) all.errors_.emplace(kind, number);
   }
   if (in.ok() && !in.at_end()) all.denials = {std::string(in.bytes()), in.varint(), {}};
-  while (in.ok() && !in.at_end()) all.denials.each.push_back({std::string(in.bytes()), std::string(in.bytes())});
+  while (in.ok() && !in.at_end()) {
+    const std::string_view reason = in.bytes();
+    if (reason.empty()) break;
+    all.denials.each.emplace_back(reason, in.bytes());
+  }
+  if (in.ok() && !in.at_end()) all.reads = ScriptReads{{in.varint(), in.varint(), in.varint()}, in.u8() != 0};
+  while (in.ok() && !in.at_end()) all.reads->add(in.bytes());
   return all;
 }
 

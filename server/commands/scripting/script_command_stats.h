@@ -1,14 +1,17 @@
-// A script counts the commands that it calls, for the statistics of its client's node.
+// A script counts the commands that it calls, for the statistics of its client's node. It also tells that node what it
+// was denied, and what it has read for a tracking client.
 #pragma once
 
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "server/commands/command.h"
+#include "server/commands/scripting/script_reads.h"
 
 namespace cairn::server {
 
@@ -27,6 +30,7 @@ class ScriptCommandStats {
     std::vector<std::pair<std::string, std::string>> each;  // The reason and the object of each denial, as in ACL LOG.
   };
   Denials denials;
+  std::optional<ScriptReads> reads;
 
   // `ran`: the command has passed the checks of a script.
   void count_command(const Invocation& command, bool ran, std::string_view reply);

@@ -53,6 +53,11 @@ std::string_view size_error(Argv argv) {
   return bytes > kScriptedCommandBytesMax ? "ERR a command in a script may have 67108864 bytes" : "";
 }
 
+auto keys_of(const Invocation& command) {
+  const SubcommandSpec* sub = (command.flags() & kInRange) != 0 ? command.subcommand : nullptr;
+  return sub != nullptr ? key_positions(*sub) : key_positions(*command.spec);
+}
+
 class ScriptRun final : private lua::Host {
  public:
   ScriptRun(EvalContext& ctx, const ScriptCall& call)
@@ -123,6 +128,7 @@ class ScriptRun final : private lua::Host {
     inner.scripted = true;
     if (!use_keys(command, inner.slot)) return false;
     if (ctx_.rows.across_ranges) ctx_.rows.remote->await_used_keys();
+    if (call_.tracked && (command.flags() & kReadOnly) != 0) note_read_keys(command);
     const EvalStatus status = evaluate(inner, *spec, argv);
     ctx_.keyspace = inner.keyspace;  // SELECT holds until the script ends
     ctx_.database = inner.database;
@@ -130,6 +136,16 @@ class ScriptRun final : private lua::Host {
     if (status == EvalStatus::kRefused) refusal_ = text.substr(start);
     return status == EvalStatus::kDone && end_command() && within_limits() &&
            spend((reply.size() - start + ctx_.rows.written().bytes - written) / kBytesInStep);
+  }
+
+  // The client's node has tracked the declared keys before it sent the script.
+  void note_read_keys(const Invocation& command) {
+    if (declared_keys_.empty()) declared_keys_.insert(call_.keys.begin(), call_.keys.end());
+    for_each_key(keys_of(command), command.argv, [&](std::string_view key) {
+      if (declared_keys_.contains(key)) return;
+      if (!calls_.reads) calls_.reads = {*call_.tracked};
+      calls_.reads->add(key);
+    });
   }
 
   // Only the effects of a script are replicated, so nodes with different budgets cannot come to different results.
@@ -237,10 +253,9 @@ class ScriptRun final : private lua::Host {
     const CommandSpec& spec = *command.spec;
     const Argv argv = command.argv;
     if (spec.place == CommandPlace::kHome) return true;  // channels are no keys
-    const SubcommandSpec* sub = (command.flags() & kInRange) != 0 ? command.subcommand : nullptr;
     bool first = true, free = true, elsewhere = false, foreign = false;
     const bool ordered = is_ordered(ctx_.keyspace), any_slot = sees_all_keys() || ctx_.rows.across_ranges;
-    for_each_key(sub != nullptr ? key_positions(*sub) : key_positions(spec), argv, [&](std::string_view key) {
+    for_each_key(keys_of(command), argv, [&](std::string_view key) {
       const uint16_t own = sharding::key_slot(key);
       if (std::exchange(first, false)) slot = own;
       foreign = foreign || !call_.is_key_in_allowed_prefixes(key) || is_key_routed_to_other_keyspace(ctx_, key);
@@ -309,8 +324,9 @@ class ScriptRun final : private lua::Host {
   size_t notices_counted_;
   size_t notice_bytes_ = 0;
   ScriptCommandStats calls_;
-  std::optional<uint16_t> first_slot_;  // The first key that the script has used has this slot.
-  bool placed_ = false;                 // The script has used a key, which fixes its slot.
+  std::set<std::string_view> declared_keys_;  // Filled only for a tracking client.
+  std::optional<uint16_t> first_slot_;        // The first key that the script has used has this slot.
+  bool placed_ = false;                       // The script has used a key, which fixes its slot.
   MemoryReservation memory_;
   std::string refusal_;  // The complete reply with which the script is aborted.
 };
