@@ -88,7 +88,7 @@ class MemorySink final : public server::CommandSink, private server::ClusterPaus
       };
       const auto done = [this, where](std::string_view reply) { queue.push_back({where, std::string(reply)}); };
       const server::CommandCall call{&spec, argv, place, static_cast<uint8_t>(proto), {}};
-      std::make_shared<server::KeyspaceWalk>(loop_, ask, call, done)->start(argv, {{0, 16383}});
+      std::make_shared<server::KeyspaceWalk>(loop_, ask, call, done)->start(argv, {{0, 16383}}, level());
       while (!pages.empty()) {
         const auto page = std::move(pages.front());
         pages.erase(pages.begin());

@@ -236,15 +236,16 @@ EvalStatus scan_at_once(EvalContext& ctx, Argv argv) {
   if (options.count > kCountAtOnceMax || (options.pattern && options.pattern->size() > kPatternAtOnceMax)) {
     return EvalStatus::kNeedsRows;
   }
-  if (is_compound(ctx.keyspace) && is_kept_cursor(cursor)) return EvalStatus::kNeedsRows;
-  cursor = std::min(cursor, kScanCursorEnd - 1);
+  if (is_kept_cursor(cursor)) return EvalStatus::kNeedsRows;
+  cursor = position_of_cursor(ctx.keyspace, ctx.rows.level, cursor);
+  if (slot_of_cursor(cursor) != ctx.slot) return EvalStatus::kNeedsRows;  // It may begin in another range.
   KeysFound found(ctx, options);
   std::string after;
   if (walk_keys(ctx, options, cursor, after, found) != RowState::kFound || !after.empty())
     return EvalStatus::kNeedsRows;
   if (cursor != 0 && found.rows() < options.count) return EvalStatus::kNeedsRows;  // it goes on in the next range
   ctx.reply.array(2);
-  ctx.reply.bulk(std::to_string(cursor));
+  ctx.reply.bulk(std::to_string(cursor_at_position(ctx.keyspace, ctx.rows.level, cursor)));
   found.write(ctx.reply);
   return EvalStatus::kDone;
 }
@@ -324,6 +325,19 @@ std::string_view tag_of_slot(uint16_t slot) {
 
 bool is_row_of_key(std::string_view row_key) { return !sharding::key_prefix_of(row_key).empty(); }
 
+uint64_t cursor_at_position(KeyspaceId keyspace, uint32_t level, uint64_t position) {
+  return position != 0 && is_compound(keyspace) && level >= kWholeScansLevel ? position | kCursorByTags : position;
+}
+
+uint64_t position_of_cursor(KeyspaceId keyspace, uint32_t level, uint64_t cursor) {
+  if (is_kept_cursor(cursor)) return 0;
+  const uint64_t position = cursor & ~kCursorByTags;
+  if (position >= kScanCursorEnd) return kScanCursorEnd - 1;  // As in Redis, any number is a cursor.
+  const bool is_foreign =
+      position != cursor ? !is_compound(keyspace) : cursor_at_position(keyspace, level, position) != cursor;
+  return is_foreign ? position & kSlotOfCursor : position;
+}
+
 uint64_t cursor_of_row(std::string_view row_key) {
   constexpr size_t kPositionAt = 5;  // behind the keyspace and the kind of its rows
   uint64_t cursor = 0;
@@ -391,7 +405,7 @@ std::string_view parse_cluster_scan(Argv argv, uint64_t& cursor, ScanOptions& pa
   if (at != behind || error != std::errc()) return kInvalidCursor;
   const uint16_t slot = sharding::key_slot(text);
   if (position == 0) position = uint64_t{slot} << 32;  // as Valkey goes to the next node: the beginning of the slot
-  if (position >= kScanCursorEnd && !is_kept_cursor(position)) return kInvalidCursor;
+  if ((position & ~kCursorByTags) >= kScanCursorEnd && !is_kept_cursor(position)) return kInvalidCursor;
   if (slot_of_cursor(position) != slot || slot != parsed.slot.value_or(slot)) return kInvalidCursor;
   cursor = position;
   return {};

@@ -12,6 +12,7 @@
 
 namespace cairn::server {
 
+inline constexpr uint32_t kWholeScansLevel = 34;
 inline constexpr uint64_t kScanCursorEnd = uint64_t{16384} << 32;  // behind every position of a key
 // The bit of a cursor whose position is kept. All stay below 2^53, because some clients keep them in doubles.
 inline constexpr uint64_t kKeptCursor = uint64_t{1} << 52;
@@ -21,6 +22,16 @@ constexpr bool is_kept_cursor(uint64_t cursor) { return cursor / kKeptCursor == 
 constexpr uint64_t kept_cursor(uint16_t slot, uint64_t random) {
   return kKeptCursor | (random % kKeptCursor & ~kSlotOfCursor) | uint64_t{slot} << 32;
 }
+
+// The bit of a cursor that a compound keyspace has given out. Within a slot, its positions follow the hash of the tag
+// instead of that of the key, so they mean something else after a conversion.
+inline constexpr uint64_t kCursorByTags = uint64_t{1} << 51;
+
+// Returns the cursor that a client gets for a position. `level` is that of the cluster.
+uint64_t cursor_at_position(KeyspaceId keyspace, uint32_t level, uint64_t position);
+// Returns where a client's cursor continues without a kept position. A cursor from before a conversion goes back far
+// enough to miss no key. The result is below kScanCursorEnd.
+uint64_t position_of_cursor(KeyspaceId keyspace, uint32_t level, uint64_t cursor);
 
 // Returns the position of a row, or of the bound of a range, in a keyspace that is not ordered.
 uint64_t cursor_of_row(std::string_view row_key);

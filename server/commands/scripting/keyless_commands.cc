@@ -82,7 +82,6 @@ EvalStatus evaluate_keys_scan_or_dbsize(EvalContext& ctx, const CommandSpec& spe
   if (spec.form == CommandForm::kScan) {
     (void)parse_scan_cursor(argv[1], cursor);
     (void)parse_scan_options(argv.subspan(2), true, options = {});
-    if (is_compound(ctx.keyspace) && is_kept_cursor(cursor)) cursor &= kSlotOfCursor;
   }
   std::string keys;
   RespWriter writer(keys, 2);
@@ -92,13 +91,13 @@ EvalStatus evaluate_keys_scan_or_dbsize(EvalContext& ctx, const CommandSpec& spe
     if (spec.form != CommandForm::kKeyCount) writer.bulk(key);
     return ctx.reply.has_room(keys.size());
   };
-  KeyWalk walk(ctx, std::min(cursor, kScanCursorEnd - 1), options);
+  KeyWalk walk(ctx, position_of_cursor(ctx.keyspace, ctx.rows.level, cursor), options);
   if (!walk.run(is_ordered(ctx.keyspace) ? kEveryKeyCount : options.count, take)) return EvalStatus::kNeedsRows;
   if (!ctx.reply.has_room(keys.size())) return refuse_long_reply(ctx);
   if (spec.form == CommandForm::kKeyCount) return answer(ctx, static_cast<int64_t>(found));
   if (spec.form == CommandForm::kScan) {
     ctx.reply.array(2);
-    ctx.reply.bulk(std::to_string(walk.next_cursor()));
+    ctx.reply.bulk(std::to_string(cursor_at_position(ctx.keyspace, ctx.rows.level, walk.next_cursor())));
   }
   ctx.reply.array(found);
   ctx.reply.raw(keys);

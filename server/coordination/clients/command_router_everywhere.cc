@@ -106,7 +106,7 @@ bool CommandRouter::scan_at_once(Argv argv, KeyPlace place, uint64_t session, Re
     return false;
   uint64_t cursor = 0;
   (void)parse_scan_cursor(argv[1], cursor);
-  place.slot = static_cast<uint16_t>(std::min(cursor, kScanCursorEnd - 1) >> 32);
+  place.slot = slot_of_cursor(position_of_cursor(place.keyspace, level(), cursor));
   Replica* replica = ranges_.at(place);
   const CommandCall call{&kScanAtOnceCommand, argv, place, static_cast<uint8_t>(reply.proto()), target_of({session})};
   if (replica == nullptr || !replica->leads() || replica->convergent() || covers_only_own_slots(call) ||
@@ -154,7 +154,7 @@ void CommandRouter::run_key_scan(const CommandCall& call, ReplyDone done) {
   if (covers_only_own_slots(call)) slots = advertised_slots(node_.directory, node_.identity.node);
   const auto walk = std::make_shared<KeyspaceWalk>(loop_, ask, call, std::move(done), node_.memory.get());
   walk->set_moves(moves);
-  walk->start(call.argv, std::move(slots));
+  walk->start(call.argv, std::move(slots), level());
 }
 
 void CommandRouter::run_internal_key_scan(KeyPlace place, Argv argv, ReplyDone done) {

@@ -14,8 +14,9 @@ constexpr std::string_view kKeysReplyTooLong =
     "ERR the keys take more than 268435456 bytes in one reply: use SCAN, which brings them in parts";
 }  // namespace
 
-void KeyspaceWalk::start(Argv argv, Slots slots) {
+void KeyspaceWalk::start(Argv argv, Slots slots, uint32_t level) {
   slots_ = std::move(slots);
+  level_ = level;
   set_out(argv);
   const bool kept = is_kept_cursor(cursor_);
   if (kept ? is_compound(place_.keyspace) : cursor_ < kScanCursorEnd) return ask();
@@ -63,10 +64,9 @@ void KeyspaceWalk::set_out(Argv argv) {
     (void)parse_scan_cursor(argv[1], cursor_);
     (void)parse_scan_options(argv.subspan(2), true, options);
   }
-  if (moves_.was_converted && is_kept_cursor(cursor_) && !is_compound(place_.keyspace)) cursor_ = 0;
   // SCAN takes any number where none is kept.
-  const bool any_number = form_ == CommandForm::kScan && !is_compound(place_.keyspace);
-  if (any_number || !is_kept_cursor(cursor_)) cursor_ = from(std::min(cursor_, kScanCursorEnd - 1));
+  const bool any_number = (form_ == CommandForm::kScan || moves_.was_converted) && !is_compound(place_.keyspace);
+  if (any_number || !is_kept_cursor(cursor_)) cursor_ = from(position_of_cursor(place_.keyspace, level_, cursor_));
   count_ = options.count;
   filter_by(options);
 }
@@ -172,7 +172,8 @@ void KeyspaceWalk::finish() {
   }
   if (form_ != CommandForm::kKeys) {
     reply.array(2);
-    reply.bulk(form_ == CommandForm::kScan ? std::to_string(cursor_) : cluster_scan_cursor(cursor_));
+    const uint64_t cursor = is_kept_cursor(cursor_) ? cursor_ : cursor_at_position(place_.keyspace, level_, cursor_);
+    reply.bulk(form_ == CommandForm::kScan ? std::to_string(cursor) : cluster_scan_cursor(cursor));
   }
   reply.array(found_);
   // The session copies the reply, and the budget counts it only twice. So the head joins the keys where they are.

@@ -14,7 +14,8 @@ class KeyspaceWalk final : public RangeWalk {
  public:
   using Slots = std::vector<std::pair<uint16_t, uint16_t>>;  // first and last of each stretch, sorted
   using RangeWalk::RangeWalk;
-  void start(Argv argv, Slots slots);  // each stretch is of whole ranges
+  // A page may run past a stretch that does not end with its range. `level` is that of the cluster.
+  void start(Argv argv, Slots slots, uint32_t level);
 
  private:
   void set_out(Argv argv);
@@ -30,6 +31,7 @@ class KeyspaceWalk final : public RangeWalk {
   void finish();
 
   Slots slots_;
+  uint32_t level_ = 0;
   std::optional<uint16_t> slot_;  // CLUSTERSCAN: the only one
   uint64_t cursor_ = 0;
   std::string after_;        // the last row, while the cursor is within a tag of a compound keyspace
