@@ -25,6 +25,7 @@
 #include "server/session/large_commands.h"
 #include "server/session/listeners.h"
 #include "server/session/shared/cross_slot_scripts.h"
+#include "server/session/shared/scan_share.h"
 #include "server/session/shared/script_cache.h"
 #include "server/session/stats/command_stats.h"
 #include "server/session/stats/key_sample.h"
@@ -111,6 +112,7 @@ class SessionHub {
   ClientLimitMetrics limits;
   InputMemory input_memory;
   ClusterClientDetector cluster_clients;
+  ScanShare scan_share;
   Listeners listeners{*this};
   Users users;
   ScriptCache scripts;

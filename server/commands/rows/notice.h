@@ -55,6 +55,8 @@ struct Notice {
     kRedirectedKeys = 27,  // A redirected invalidation of the keys that `data` has as words.
     kCacheVoid = 28,       // The connection `number` must drop all that it caches. This notice never leaves its node.
 
+    // A cluster client has scanned keys under the version `number` of the slot map, and may go on for `sender` ms.
+    kClusterScan = 40,
   };
   static constexpr uint16_t kNoSlot = 0xFFFF;
   // As the `slot` of a kChanged notice, this says that the next notice names another key of the same write.

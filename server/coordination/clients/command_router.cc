@@ -100,6 +100,7 @@ bool CommandRouter::crowded() const {
 bool CommandRouter::advertised_here(KeyPlace place, ListenerKind kind, std::string* moved_to) const {
   const NodeRecord* owner = node_.directory.other_owner(place, node_.identity.node);
   if (owner == nullptr || owner->map_address(kind).empty()) return true;
+  if (hub_.scan_share.has_just_listed(place.slot, loop_.now())) return true;
   if (moved_to != nullptr) {
     // An IPv6 address without brackets: clients take what is behind the last colon for the port.
     const auto [host, port] = split_address(owner->map_address(kind));

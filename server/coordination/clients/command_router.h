@@ -36,6 +36,7 @@ class CommandRouter final : DataPlanePart, public CommandSink {
   void tick(Instant now) {
     large_commands_.tick(now);
     indexes_.close_orphaned_or_idle_cursors();
+    tell_peers_of_cluster_scans();
   }
   void stop() { blocked_.stop(); }
   // Runs a command that walks over keys (CommandPlace::kWalk), such as SCAN. Requires: its arguments are valid. `done`
@@ -108,6 +109,7 @@ class CommandRouter final : DataPlanePart, public CommandSink {
 
   // command_router_everywhere.cc
   void dispatch_all_ranges_command(const CommandCall& call, Instant deadline);
+  void tell_peers_of_cluster_scans();
   void run_key_scan(const CommandCall& call, ReplyDone done);
   std::vector<KeyspaceId> affected_keyspaces(const CommandCall& call) const;
   // Finds out whether these keyspaces have keys or indexes that the flush would remove.

@@ -36,16 +36,6 @@ RangeWalk::Moves key_moves_of(const KeyMoves& moves, KeyspaceId keyspace) {
       .has_old_rows = moves.is_source(keyspace) && moves.running->has_switched() && !moves.running->is_conversion()};
 }
 
-KeyspaceWalk::Slots advertised_slots(const Directory& directory, NodeId node) {
-  KeyspaceWalk::Slots slots;
-  for (const auto& [id, range] : directory.ranges()) {
-    if (is_default(range.keyspace_id) && directory.owner(id) == node)
-      slots.emplace_back(range.first_slot, range.last_slot);
-  }
-  std::sort(slots.begin(), slots.end());
-  return slots;
-}
-
 bool is_loading(const SessionHub& hub, KeyspaceId keyspace) {
   const auto followed = hub.keyspaces.imports.find(keyspace);
   return followed != hub.keyspaces.imports.end() && !read_fence_error(import_number(followed->second)).empty();
@@ -151,10 +141,19 @@ void CommandRouter::run_key_scan(const CommandCall& call, ReplyDone done) {
     return walk->start(call.argv, ranges_.map());
   }
   KeyspaceWalk::Slots slots{{0, sharding::kSlots - 1}};
-  if (covers_only_own_slots(call)) slots = advertised_slots(node_.directory, node_.identity.node);
+  if (covers_only_own_slots(call)) {
+    ScanShare& share = hub_.scan_share;
+    slots = call.spec->form == CommandForm::kScan ? share.slots_for_page(loop_.now()) : share.advertised();
+    tell_peers_of_cluster_scans();
+  }
   const auto walk = std::make_shared<KeyspaceWalk>(loop_, ask, call, std::move(done), node_.memory.get());
   walk->set_moves(moves);
   walk->start(call.argv, std::move(slots), level());
+}
+
+void CommandRouter::tell_peers_of_cluster_scans() {
+  if (level() < kWholeScansLevel) return;
+  for (const Notice& notice : hub_.scan_share.take_due_notices(loop_.now())) hub_.peers->queue_notice({}, notice);
 }
 
 void CommandRouter::run_internal_key_scan(KeyPlace place, Argv argv, ReplyDone done) {

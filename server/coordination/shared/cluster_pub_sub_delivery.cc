@@ -177,6 +177,7 @@ void ClusterPubSub::deliver_to_local_clients(Notice notice) {
                                     words);
       return;
     case Notice::Kind::kScriptCalls: return hub_.script_has_run(notice.data);
+    case Notice::Kind::kClusterScan: return hub_.scan_share.hear(notice, loop_.now());
     case Notice::Kind::kAllChanged:
     case Notice::Kind::kRedirect:
     case Notice::Kind::kRedirectedKey:

@@ -4,6 +4,7 @@
 
 #include "server/call/outcome.h"
 #include "server/cluster/state/key_move.h"
+#include "server/session/shared/scan_share.h"
 #include "test/support/quiet_range.h"
 
 namespace cairn::server {
@@ -70,6 +71,71 @@ TEST_CASE_METHOD(Scanning, "a SCAN that runs across a conversion returns every k
     scan_to_end(resumed, in_script ? script : Words{"SCAN"}, cursor);
     CHECK(unseen() == 0);
   }
+}
+
+// ---- slots that move ----
+
+struct ScanningMasters : Scanning {
+  ScanningMasters() { fill(*nodes[0]->session, "key"); }
+  Session& master(size_t node) { return client(*nodes[node], "10.0.0.9:50000", true); }
+  void gather_slots_on(test::HarnessNode& node) {
+    const NodeId id = node.node->identity().node;
+    const Directory& directory = node.node->directory();
+    for (const sharding::SlotOwner& entry : std::vector(directory.slot_map().owners)) {
+      if (entry.owner != id) order({.kind = Request::Kind::kTransfer, .range = entry.range, .node = id});
+    }
+    const auto is_here = [id](const sharding::SlotOwner& entry) { return entry.owner == id; };
+    wait([&] { return std::ranges::all_of(directory.slot_map().owners, is_here); }, "the slots to move");
+    h.run_for(kSecond);
+  }
+};
+
+TEST_CASE_METHOD(ScanningMasters, "a cluster client's SCAN sees the slots that move to a node which it has scanned") {
+  scan_to_end(master(0));
+  REQUIRE(unseen() > 0);
+  gather_slots_on(*nodes[0]);
+  if (GENERATE(false, true)) {
+    restart(*nodes[1]);
+    wait_until_ready();
+    h.run_for(2 * kSecond);
+  }
+  scan_to_end(master(1));
+  const auto before = seen;
+  scan_to_end(master(2));
+  CHECK(unseen() == 0);
+  for (const std::string& key : keys) {
+    if (!before.contains(key)) CHECK(ask(master(2), {"EXISTS", key}) == ":1\r\n");
+  }
+  h.run_for(15 * kSecond);
+  CHECK_THAT(ask(master(2), {"EXISTS", "key1"}), Catch::StartsWith("-MOVED"));
+}
+
+TEST_CASE_METHOD(ScanningMasters, "a cluster client gets each key once if slots have moved only before any SCAN") {
+  gather_slots_on(*nodes[0]);
+  for (size_t node = 0; node < nodes.size(); ++node) scan_to_end(master(node));
+  CHECK(seen == keys);
+}
+
+TEST_CASE("a node covers its former slots for an hour after a page, and all slots while its map is behind") {
+  const NodeId self{1}, other{2};
+  const auto map = [&](uint64_t version, NodeId owner_of_second) {
+    return sharding::SlotMap{version, {{0, 99, {1}, self}, {100, 199, {2}, owner_of_second}, {200, 16383, {3}, other}}};
+  };
+  ScanShare share, peer;
+  for (ScanShare* one : {&share, &peer}) one->follow(map(1, self), one == &share ? self : other);
+  const auto serve_page_on_peer = [&](Instant now) {
+    (void)peer.slots_for_page(now);
+    for (const Notice& notice : peer.take_due_notices(now)) share.hear(notice, now);
+  };
+  serve_page_on_peer(kSecond);
+  share.follow(map(2, other), self);
+  CHECK(share.advertised() == ScanShare::Slots{{0, 99}});
+  CHECK(share.slots_for_page(ScanShare::kIterationMax) == ScanShare::Slots{{0, 199}});
+  const Instant later = ScanShare::kIterationMax + 3 * kSecond;
+  CHECK(share.slots_for_page(later) == ScanShare::Slots{{0, 99}});
+  peer.follow(map(3, self), other);
+  serve_page_on_peer(later);
+  CHECK(share.slots_for_page(later) == ScanShare::Slots{{0, 16383}});
 }
 
 }  // namespace
