@@ -45,7 +45,7 @@ TEST_CASE("64 counters stay exact while two of three nodes are away for 20 s") {
     if (node != &survivor) cluster.start(*node);
   }
   count_for(8 * kSecond, 100 * kMillisecond, false);
-  CHECK(survivor.node->data_plane().range_router().forwarding().metrics().doubted.value() > 0);
+  CHECK(survivor.node->data_plane().range_router().forwarding().metrics().doubted.get() > 0);
   for (const Counter& counter : counters) {
     CHECK_FALSE(counter.waits);
     CHECK(cluster.ask(survivor, {"GET", counter.key}) == test::bulk(std::to_string(counter.count)));
