@@ -27,6 +27,8 @@ constexpr auto kGatedFeatures = std::to_array<GatedFeature>({
     {kStoredSettingsLevel, "[cluster settings](../operating/configuration.md#change-a-running-cluster) are stored"},
     {kGeneratedSecretLevel, "a password also closes the peer port of nodes without `peer.secret`"},
     {kClusterPauseLevel, "CLIENT PAUSE pauses the cluster"},
+    {kMessageLossLevel,
+     "a failover closes the subscribers that [may have missed a message](../using/messages.md#lost-messages)"},
     {kPrimaryZoneLevel, "keyspaces follow the cluster's [primary zone](../operating/two-data-centers.md)"},
     {kExactExportsLevel, "exports for Redis 8.8 and Valkey 9"},
     {kOutgrownKeyspacesLevel, "a small keyspace merges when a transaction is too large for several ranges"},

@@ -3,6 +3,8 @@
 #include "base/assert.h"
 #include "base/plant.h"
 #include "server/commands/index/maintenance_step.h"
+#include "server/commands/messages/message_loss.h"
+#include "server/commands/messages/subscriber_counts.h"
 #include "server/replica/commit/move_steps.h"
 
 namespace cairn::server {
@@ -10,6 +12,7 @@ namespace {
 using OrderKind = sharding::RangeOrder::Kind;
 
 constexpr Duration kTransferPutOffMax = 200 * kMillisecond;
+constexpr Duration kTransferAwaitsMessagesMax = kSecond;  // A transfer that waits no longer closes subscribers.
 constexpr Duration kAfterChange = 5 * kMillisecond;
 constexpr Duration kAfterTransfer = 2 * kSecond;  // Transfers are spaced out, because writes wait during each one.
 
@@ -21,6 +24,51 @@ bool sync_feed_state_into_batch(CommandRunner& runner, bool is_leader_transfer) 
   if (runner.batches().open_bytes() != open_bytes) runner.begin_turn();
   return is_prepared;
 }
+
+// ---- From these notices, nodes know whether they have all messages of a range (docs/design/replication.md#pubsub).
+
+bool sends_messages(const ReplicaState& replica) {
+  return replica.range.value != 0 && MessageScope::of_range(replica.shape).has_value();
+}
+
+void announce_to_subscribers(const ReplicaState& replica, Notice notice) {
+  replica.host.send_notices(replica.range, {}, {std::move(notice)});
+}
+
+void announce_new_leader(const ReplicaState& replica) {
+  if (!sends_messages(replica)) return;
+  const sharding::RangeDescriptor& shape = replica.shape;
+  const MessageScope scope = *MessageScope::of_range(shape);
+  const Term term = replica.core().term();
+  if (replica.succession.is_unsettled) {
+    if (replica.succession.was_asked)
+      return announce_to_subscribers(
+          replica, Takeover{{replica.range, replica.log.last_asked_in().value}, term, scope}.notice());
+    if (!CAIRN_PLANTED("failover-keeps-subscribers")) announce_to_subscribers(replica, scope.loss_notice());
+    return;
+  }
+  for (const auto& [parent, serial] : shape.made_from)
+    announce_to_subscribers(replica, Takeover{{parent, serial, true}, term, scope}.notice());
+  // The leader that has split a range leads the new half in the same term. Another first leader means that it has
+  // failed.
+  if (shape.made_from.empty() && shape.generation > 1 && term != shape.begins_term)
+    announce_to_subscribers(replica, scope.loss_notice());
+}
+
+// The leader goes on, but has given up writes that may still commit. Their messages will never be sent.
+void announce_abandoned_messages(const ReplicaState& replica) {
+  if (sends_messages(replica)) announce_to_subscribers(replica, MessageScope().loss_notice());
+}
+
+void announce_freeze(const ReplicaState& replica, uint64_t serial) {
+  if (sends_messages(replica)) announce_to_subscribers(replica, Tenure{replica.range, serial, true}.end_notice());
+}
+
+void announce_end_of_term(const ReplicaState& replica, Term term) {
+  if (!sends_messages(replica)) return;
+  announce_to_subscribers(replica, Tenure{replica.range, term.value}.end_notice());
+  if (replica.shape.order.kind == sharding::RangeOrder::Kind::kFreeze) announce_freeze(replica, replica.shape.serial);
+}
 }  // namespace
 
 Leadership::Leadership(ReplicaState& replica, LogApplier& applier, const AckGate& rule)
@@ -31,6 +79,14 @@ Leadership::Leadership(ReplicaState& replica, LogApplier& applier, const AckGate
       blocking_(replica, term_),
       runner_(std::make_unique<CommandRunner>(replica, *this)) {
   (void)applier_.intents();
+  announce_new_leader(replica_);
+}
+
+// The messages of a write leave when it has committed, and not before those of earlier reads. No other leader knows
+// them.
+bool Leadership::may_hold_messages() {
+  return replica_.audience->writes_send_messages() && sends_messages(replica_) &&
+         (batches().pending_bytes() != 0 || gate_.rounds() != 0);
 }
 
 bool Leadership::may_propose() const {
@@ -43,8 +99,10 @@ void Leadership::step(const consensus::Input& input) {
   if (const auto* transfer = std::get_if<consensus::Transfer>(&input)) {
     const bool may_go = prepare_feed_for_transfer();
     batches().propose_open();  // The log refuses proposals once the transfer has begun.
-    if (!transfer_) transfer_by_ = replica_.loop.now() + kTransferPutOffMax;
-    const bool waits = replica_.loop.now() < transfer_by_ && (!may_go || gate_.awaits_more_replicas());
+    if (!transfer_) transfer_asked_at_ = replica_.loop.now();
+    const Duration waited = replica_.loop.now() - transfer_asked_at_;
+    const bool waits = (waited < kTransferPutOffMax && (!may_go || gate_.awaits_more_replicas())) ||
+                       (waited < kTransferAwaitsMessagesMax && may_hold_messages());
     transfer_ = waits ? std::optional(*transfer) : std::nullopt;
     if (transfer_ || (!may_go && replica_.succession.is_unsettled)) return;
   }
@@ -97,6 +155,12 @@ void Leadership::give_up_pending() {
 
 // Whoever gets a reply may send the next command at once. So the replies leave last.
 void Leadership::end(bool same_term) {
+  if (same_term) {
+    if (may_hold_messages()) announce_abandoned_messages(replica_);
+  } else {
+    has_lost_messages_ = has_lost_messages_ || may_hold_messages();
+    if (!has_lost_messages_) announce_end_of_term(replica_, term_);
+  }
   ReplyGate::Leftovers left = gate_.take_replies_at_leadership_end(same_term);
   gate_.confirm_round(replica_.last_round);
   runner_->stop_and_collect_unproposed(left);
@@ -153,7 +217,7 @@ void Leadership::drain_and_propose_descriptor(const ShapeEntry& entry) {
   if (!CAIRN_PLANTED("split-with-intent") && !runner_->participant().try_drain_transactions()) return;
   closing_ = true;
   batches().propose_open();
-  if (batches().newest() != 0 || !may_propose()) return;
+  if (batches().newest() != 0 || may_hold_messages() || !may_propose()) return;
   const Prefixes unfinished = runner_->write_stager().unfinished_write_prefixes();
   give_up_pending();
   if (!may_propose()) return;
@@ -164,6 +228,7 @@ void Leadership::drain_and_propose_descriptor(const ShapeEntry& entry) {
         [&](RowView& rows) { indexing::drop_segments_before_split_or_merge(rows, entry.range); });
   batches().propose_open();
   propose_descriptor_change(entry);
+  if (entry.range.order.kind == OrderKind::kFreeze) announce_freeze(replica_, entry.range.serial);
   closing_ = false;
   if (CAIRN_PLANTED("serve-after-split-proposed")) return;
   leads_from_ = replica_.core().last_index();

@@ -40,6 +40,7 @@ class Leadership {
   void end(bool same_term = false);
 
  private:
+  bool may_hold_messages();
   void advance_replica_move();
   bool prepare_feed_for_transfer();  // False: the transfer has to wait.
   void flush_then_propose_split();
@@ -59,7 +60,8 @@ class Leadership {
   // A leadership transfer that waits until pending writes have reached enough replicas. The next leader could not
   // answer them.
   std::optional<consensus::Transfer> transfer_;
-  Instant transfer_by_ = 0;  // The transfer waits no longer than until this time.
+  Instant transfer_asked_at_ = 0;
+  bool has_lost_messages_ = false;  // The term has ended before all messages of its writes could leave.
   // No commands are taken, because an entry that changes the range's descriptor, such as a split, is about to be
   // proposed.
   bool closing_ = false;

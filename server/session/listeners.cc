@@ -126,7 +126,23 @@ void Listeners::end_moved_shard_subscriptions() {
   hub_.run_after(kMillisecond, [this] { end_moved_shard_subscriptions(); });
 }
 
+void Listeners::close_subscribers_of_lost_messages() {
+  const LostMessages lost = std::exchange(lost_, {});
+  std::set<uint64_t> concerned;
+  for (const Topic topic : {Topic::kChannel, Topic::kPattern, Topic::kShardChannel}) {
+    if (!lost.may_concern(topic)) continue;
+    for (const auto& [name, sessions] : subscriptions_.names(topic)) {
+      if (lost.concerns(topic, name)) concerned.insert(sessions.begin(), sessions.end());
+    }
+  }
+  for (const uint64_t id : concerned) {
+    Session* session = hub_.find(id);
+    if (session != nullptr && !session->client().sentinel_port) session->pushes().close_after_lost_message();
+  }
+}
+
 void Listeners::deliver_posted_notices() {
+  if (lost_.any()) close_subscribers_of_lost_messages();
   for (; !inbox_.empty(); inbox_.pop_front()) {
     if (const auto* change = std::get_if<ClientTracking::Change>(&inbox_.front())) {
       tracking.invalidate_changed_keys(*change);

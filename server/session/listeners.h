@@ -10,6 +10,7 @@
 
 #include "base/listener_kind.h"
 #include "server/commands/command.h"
+#include "server/commands/messages/message_loss.h"
 #include "server/session/client_tracking.h"
 #include "server/session/shared/subscriptions.h"
 #include "sharding/slot.h"
@@ -53,6 +54,8 @@ class Listeners {
   };
   void queue_for_delivery(std::string_view channel, std::string text, SentinelAudience audience);
   void deliver_posted_notices();
+  // The subscribers that the loss concerns are closed before they get another message. Sentinel clients are not.
+  void note_loss(const MessageScope& scope, bool notifies) { lost_.add(scope, notifies); }
 
   // end_subscriptions_of_lost_slots() names the slots that the slot map now gives to this node. Sessions that subscribe
   // to shard channels in the slots that the node has lost are informed.
@@ -68,6 +71,7 @@ class Listeners {
     std::optional<SentinelAudience> only = std::nullopt;
   };
 
+  void close_subscribers_of_lost_messages();
   void end_moved_shard_subscriptions();
   void deliver_to_local_subscribers(const Posted& posted);
   void push_message_to_sessions(const Subscriptions::Sessions& sessions, Argv words, const Posted& posted);
@@ -76,6 +80,7 @@ class Listeners {
   Subscriptions subscriptions_;
   std::set<uint64_t> monitors_;
   std::deque<std::variant<Posted, ClientTracking::Change>> inbox_;
+  LostMessages lost_;
   Slots own_slots_, lost_slots_;  // Shard channels in `lost_slots_` are still to be ended.
   std::string next_channel_;      // The search for the channels of lost slots continues at this name.
   bool looks_later_ = false;

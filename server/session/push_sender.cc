@@ -27,6 +27,12 @@ void PushSender::send_after_reply(uint64_t sequence, std::string_view bytes) {
   replies_.append_behind(sequence, bytes);
 }
 
+void PushSender::close_after_lost_message() {
+  client_.closing = true;
+  if (sender_.barrier() == Barrier::Kind::kBlocked) session_.kill();  // That reply may never come.
+  hub_.notify_owner(client_.id);
+}
+
 void PushSender::end_moved_shard_subscription(const std::string& channel) {
   const MovedChannel handling = moved_channel_handling(client_);
   if (handling == MovedChannel::kKeep || sink_.redirect_mode() == RedirectMode::kNever || !session_.of_cluster_client())

@@ -35,6 +35,8 @@ class PushSender {
   bool owes_reply(uint64_t sequence) const { return sequence >= replies_.oldest() || sender_.traced().holds(sequence); }
   // Tells a subscriber that the slot of its shard channel has moved to another node. See moved_channel_handling().
   void end_moved_shard_subscription(const std::string& channel);
+  // Ends the connection after its outstanding replies, so that the application knows that it may have missed a message.
+  void close_after_lost_message();
 
  private:
   Session& session_;

@@ -19,6 +19,8 @@ inline std::vector<std::string_view> plants() {
           "removal-overtakes-metadata",
           "outage-expires-tokens",
           "script-size-ignored",
+          "failover-keeps-subscribers",
+          "gap-keeps-subscribers",
           "follower-room-ignored",
           "lease-survives-clock-jump",
           "lease-reads-setting-ignored",

@@ -41,7 +41,11 @@ Notice notice_from_publish_command(Argv publish) {
 }
 
 EvalStatus evaluate_publish(EvalContext& ctx, Argv argv) {
-  return answer(ctx, queue_message_for_subscribers(ctx, notice_from_publish_command(argv)));
+  // A PUBLISH that a client sends by itself becomes a kPublishCommand. So this one is part of a script or a
+  // transaction.
+  const int64_t receivers = queue_message_for_subscribers(ctx, notice_from_publish_command(argv));
+  if (receivers > 0) ctx.rows.audience->note_script_message();
+  return answer(ctx, receivers);
 }
 
 size_t answer_pubsub_subcommand(const SubscriberCounts& audience, Argv argv, RespWriter& reply,

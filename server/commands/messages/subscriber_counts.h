@@ -14,7 +14,7 @@
 
 namespace cairn::server {
 
-// Thread safety: the range loop changes it. Long commands call the first three functions from their threads.
+// Thread safety: the range loop changes it. Long commands call the first four functions from their threads.
 class SubscriberCounts {
  public:
   // Subscriptions that get a message of this kind, patterns included.
@@ -24,6 +24,15 @@ class SubscriberCounts {
   uint32_t events() const {
     return any(Topic::kChannel) || any(Topic::kPattern) ? events_.load(std::memory_order_relaxed) : 0;
   }
+  // Notes that a script or a transaction has published a message that has receivers.
+  void note_script_message() const { has_script_message_.store(true, std::memory_order_relaxed); }
+
+  // Returns whether that has happened since the last call.
+  bool take_script_message() {
+    return has_script_message_.load(std::memory_order_relaxed) && has_script_message_.exchange(false);
+  }
+  void set_scripts_publish(bool recently) { scripts_publish_ = recently; }  // On any node.
+  bool writes_send_messages() const { return events() != 0 || scripts_publish_ || has_script_message_; }
 
   // Another thread holds this lock while it uses names() or count_subscribers().
   [[nodiscard]] std::unique_lock<std::mutex> lock() const { return std::unique_lock(mutex_); }
@@ -50,6 +59,8 @@ class SubscriberCounts {
   std::array<Names, kTopics> names_;
   std::atomic<uint32_t> topics_ = 0;  // A bit for each topic that has listeners.
   std::atomic<uint32_t> events_ = 0;
+  mutable std::atomic<bool> has_script_message_ = false;
+  bool scripts_publish_ = false;
 };
 
 }  // namespace cairn::server

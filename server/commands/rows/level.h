@@ -18,6 +18,7 @@ inline constexpr uint32_t kStoredReceiptsLevel = 34;
 inline constexpr uint32_t kStoredSettingsLevel = 34;
 inline constexpr uint32_t kGeneratedSecretLevel = 34;
 inline constexpr uint32_t kClusterPauseLevel = 34;
+inline constexpr uint32_t kMessageLossLevel = 34;
 inline constexpr uint32_t kPrimaryZoneLevel = 34;
 inline constexpr uint32_t kExactExportsLevel = 34;
 inline constexpr uint32_t kOutgrownKeyspacesLevel = 34;

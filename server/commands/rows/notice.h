@@ -38,6 +38,15 @@ struct Notice {
     // in its range. This notice never leaves that range.
     kFeedGap = 9,
 
+    // These kinds tell whether messages were lost. messages/message_loss.h encodes the first three.
+    kMessagesLost = 10,
+    kTookOver = 11,
+    kTenureEnded = 12,
+    kScriptsPublish = 13,  // A script or a transaction on the sending node has published a message.
+    // This begins a frame. The last earlier frame with messages had the number `number`, and was meant for the life
+    // `slot` of the receiver. The last one with listeners had the number `sender`.
+    kFrameHistory = 14,
+
     kListeners = 16,      // The sending node has `number` listeners for the topic `slot` and the name `name`.
     kListenersAnew = 17,  // The sending node has no listeners but those that follow.
     kAskListeners = 18,
@@ -61,6 +70,8 @@ struct Notice {
   static constexpr uint16_t kNoSlot = 0xFFFF;
   // As the `slot` of a kChanged notice, this says that the next notice names another key of the same write.
   static constexpr uint16_t kMoreKeys = 0xFFFE;
+  // As the `slot` of a keyspace notification, this says that cluster clients get it from another node.
+  static constexpr uint16_t kOtherOwner = 0xFFFD;
 
   Kind kind = Kind::kMessage;
   std::string name = {};

@@ -3,6 +3,7 @@
 
 #include "server/cluster/state/data_plane_metrics.h"
 #include "server/cluster/state/node_state.h"
+#include "server/commands/rows/level.h"
 #include "server/coordination/shared/system_row_store.h"
 #include "server/session/connection_commands.h"
 
@@ -14,6 +15,7 @@ constexpr Duration kNoticeSilence = 600 * kMillisecond;
 // A stream is quiesced this long after its last notice. It then sends a heartbeat only every rest_rounds() seconds.
 constexpr Duration kStreamRestsAfter = kSecond;
 constexpr Duration kConfirmLimit = 200 * kMillisecond;
+constexpr Duration kSubscribeLimit = 10 * kSecond;  // By then a node that hangs counts as unreachable.
 // A PUBLISH may be sent again for as long as a write may be in doubt.
 constexpr Duration kSendersRemembered = kReceiptsKeptMs * kMillisecond;
 constexpr size_t kNoticeFrameBytes = 64u << 10;
@@ -24,6 +26,9 @@ constexpr uint64_t kCongestedFrom = 32u << 20, kDroppedFrom = 64u << 20;
 NodeId ClusterPubSub::self() const { return node_.identity.node; }
 
 void ClusterPubSub::announce_subscriber_count(Topic topic, std::string_view name, uint64_t listeners) {
+  if (topic <= Topic::kShardChannel && audience_->count_subscribers(topic, name, self()) == 0 &&
+      !is_sentinel_channel(name))
+    ++new_names_;
   audience_->set_subscriber_count(self(), topic, name, listeners);
   queue_notice({}, {Notice::Kind::kListeners, std::string(name), {}, 0, listeners, static_cast<uint16_t>(topic)});
 }
@@ -32,6 +37,9 @@ void ClusterPubSub::queue_notice(NodeId node, const Notice& notice) {
   if (node.value != 0) {
     Peer& peer = peers_[node];
     notice.encode(peer.pending);
+    peer.has_pending_messages = peer.has_pending_messages || notice.kind <= Notice::Kind::kShardMessage ||
+                                notice.kind == Notice::Kind::kMessagesLost || notice.kind == Notice::Kind::kTookOver;
+    peer.has_pending_listeners = peer.has_pending_listeners || notice.kind == Notice::Kind::kListeners;
     if (peer.pending.size() >= kNoticeFrameBytes) send_pending_notices(node, peer);
     return;
   }
@@ -64,6 +72,9 @@ void ClusterPubSub::send_pending_notices(NodeId node, Peer& peer) {
   std::string frame;
   put_u8(frame, static_cast<uint8_t>(FrameKind::kNotices));
   put_varint(frame, ++peer.sent);
+  if (node_.level() >= kMessageLossLevel) frame_history(peer).encode(frame);
+  if (std::exchange(peer.has_pending_messages, false)) peer.last_message_frame = peer.sent;
+  if (std::exchange(peer.has_pending_listeners, false)) peer.last_listeners_frame = peer.sent;
   if (!peer.pending.empty()) peer.news_at = loop_.now();
   frame += std::exchange(peer.pending, {});
   peer.sent_at = loop_.now();
@@ -73,6 +84,7 @@ void ClusterPubSub::send_pending_notices(NodeId node, Peer& peer) {
 }
 
 void ClusterPubSub::flush_pending_notices() {
+  if (!ending_.empty()) announce_ended_tenures();
   hub_.listeners.deliver_posted_notices();
   for (auto& [node, peer] : peers_) {
     if (!peer.pending.empty()) send_pending_notices(node, peer);
@@ -81,6 +93,8 @@ void ClusterPubSub::flush_pending_notices() {
 
 void ClusterPubSub::tick(Instant now) {
   key_counter_.recount_split_or_merged_ranges();
+  watch_for_losses(now);
+  stop_awaiting_unreachable_peers();
   // Only client-side caching needs frequent heartbeats. Without it, they merely reveal earlier lost frames.
   const uint32_t rest_rounds = node_.rest_rounds();
   const bool may_rest = rest_rounds > 1 && !audience_->any(Topic::kChanges);
@@ -96,6 +110,7 @@ void ClusterPubSub::tick(Instant now) {
     // A node that is silent but reachable is only busy, so its subscriptions are kept.
     if (relay_.first_hop_for_notices(node).value != 0) continue;
     audience_->remove_node(node);
+    peer.lacks_subscriptions = true;
     peer.heard_at = kNever - kNoticeSilence;
   }
   if (now < seen_since_ + kSendersRemembered) return;
@@ -128,10 +143,13 @@ void ClusterPubSub::on_notices_frame(const PeerIdentity& from, std::string_view 
   const bool restarted = std::exchange(peer.life, from.incarnation) != from.incarnation && peer.received > 0;
   if (restarted) {
     audience_->remove_node(from.node);
-    peer.received = 0;
+    peer.received = peer.last_message_frame = 0;
+    peer.has_subscribed = peer.lacks_subscriptions = false;
   }
   if (number <= peer.received) return;  // A later frame has already arrived over a faster route.
-  const bool gap = std::exchange(peer.received, number) + 1 != number;
+  const bool gap = peer.received + 1 != number;
+  if (gap) judge_gap(peer, peer.received, in);
+  peer.received = number;
   peer.heard_at = loop_.now();
   if (std::exchange(peer.silent, false) || gap || restarted) {
     if (gap) counters_.notice_gaps.add_owned();
@@ -139,6 +157,7 @@ void ClusterPubSub::on_notices_frame(const PeerIdentity& from, std::string_view 
     deliver_to_local_clients({.kind = Notice::Kind::kAllChanged});
     queue_notice(from.node, {.kind = Notice::Kind::kAskListeners});
     send_subscriptions(from.node);
+    repeat_subscription_requests(from.node);
   }
   while (!in.at_end()) {
     auto notice = Notice::decode(in);
@@ -150,8 +169,15 @@ void ClusterPubSub::on_notices_frame(const PeerIdentity& from, std::string_view 
 void ClusterPubSub::dispatch_peer_notice(NodeId from, Notice notice) {
   switch (notice.kind) {
     case Notice::Kind::kListeners: return record_peer_subscriber_count(from, notice);
-    case Notice::Kind::kListenersAnew: return audience_->remove_node(from);
-    case Notice::Kind::kAskListeners: return send_subscriptions(from);
+    case Notice::Kind::kListenersAnew: return replace_subscriptions_of(from);
+    case Notice::Kind::kAskListeners: send_subscriptions(from); return repeat_subscription_requests(from);
+    case Notice::Kind::kMessage:
+    case Notice::Kind::kShardMessage: return receive_message(from, std::move(notice));
+    case Notice::Kind::kMessagesLost:
+    case Notice::Kind::kTookOver:
+    case Notice::Kind::kTenureEnded:
+    case Notice::Kind::kScriptsPublish: return follow_leaders(from, notice);
+    case Notice::Kind::kFrameHistory: return;
     case Notice::Kind::kConfirm:
       if (notice.slot != Notice::kNoSlot)
         return queue_notice(
@@ -174,6 +200,7 @@ void ClusterPubSub::record_peer_subscriber_count(NodeId from, const Notice& noti
   // A node that starts tracking keys has missed earlier invalidations, so invalidate everything there.
   if (topic == Topic::kChanges && audience_->count_subscribers(topic, {}, from) == 0)
     queue_notice(from, {.kind = Notice::Kind::kAllChanged});
+  if (topic <= Topic::kShardChannel) note_first_subscription(from);
   audience_->set_subscriber_count(from, topic, notice.name, notice.number);
 }
 
@@ -185,7 +212,51 @@ std::set<NodeId> ClusterPubSub::reachable_peers() const {
   return nodes;
 }
 
+// A leader drops the messages for which it knows no subscriber. So a new subscriber waits for every node that is
+// reachable, however slow it is.
+void ClusterPubSub::await_subscription_on_peers(Task done) {
+  const std::set<NodeId> nodes = reachable_peers();
+  for (const auto& [id, record] : node_.directory.nodes()) {
+    if (id != self() && !nodes.contains(id)) void_subscriptions_at(id);
+  }
+  auto confirmed = [this, names = new_names_, done = std::move(done)](const PeerAnswers& /*answers*/) mutable {
+    confirmed_names_ = std::max(confirmed_names_, names);
+    done();
+  };
+  send_request_and_await_peers(nodes, {}, kSubscribeLimit, std::move(confirmed));
+  if (!nodes.empty()) confirmations_.rbegin()->second.is_for_subscriber = true;
+}
+
+// Frames were lost between this node and the other, and the request or its answer may have been among them.
+void ClusterPubSub::repeat_subscription_requests(NodeId node) {
+  for (const auto& [number, confirmation] : confirmations_) {
+    if (confirmation.is_for_subscriber && confirmation.missing.contains(node))
+      queue_notice(node, {.kind = Notice::Kind::kConfirm, .number = number});
+  }
+}
+
+void ClusterPubSub::stop_awaiting_unreachable_peers() {
+  std::vector<std::pair<uint64_t, NodeId>> given_up;
+  for (const auto& [number, confirmation] : confirmations_) {
+    for (const NodeId node : confirmation.missing) {
+      if (confirmation.is_for_subscriber && relay_.hop_to(node).value == 0) given_up.emplace_back(number, node);
+    }
+  }
+  for (const auto& [number, node] : given_up) {
+    void_subscriptions_at(node);
+    record_peer_answer_or_timeout(number, node);
+  }
+}
+
+// A subscriber goes on without the node's confirmation. Skipping a frame makes that node see lost listeners, even if
+// the frames that it has not confirmed were only late.
+void ClusterPubSub::void_subscriptions_at(NodeId node) {
+  Peer& peer = peers_[node];
+  peer.last_listeners_frame = ++peer.sent;
+}
+
 void ClusterPubSub::await_peer_acks(Task done) {
+  if (confirmed_names_ < new_names_) return await_subscription_on_peers(std::move(done));
   send_request_and_await_peers(reachable_peers(), {}, kConfirmLimit,
                                [done = std::move(done)](const PeerAnswers& /*answers*/) mutable { done(); });
 }
@@ -267,6 +338,8 @@ void ClusterPubSub::record_peer_answer_or_timeout(uint64_t number, NodeId by, st
   if (found->second.missing.erase(by) != 0) found->second.answers[by] = std::move(answer);
   if (by.value != 0 && !found->second.missing.empty()) return;
   Confirmation ended = std::move(confirmations_.extract(found).mapped());
+  if (ended.is_for_subscriber)
+    std::ranges::for_each(ended.missing, [this](NodeId node) { void_subscriptions_at(node); });
   PeerAnswers answers{{}, ended.missing.size()};
   for (auto& [node, text] : ended.answers) {
     answers.texts.push_back(std::move(text));

@@ -8,6 +8,7 @@
 #include "server/cluster/state/data_plane_metrics.h"
 #include "server/cluster/state/node_state.h"
 #include "server/commands/messages/publish.h"
+#include "server/commands/rows/level.h"
 #include "server/commands/scripting/script_call.h"
 #include "server/commands/transaction.h"
 #include "server/coordination/shared/cluster_pub_sub.h"
@@ -17,8 +18,16 @@
 namespace cairn::server {
 namespace {
 constexpr size_t kHomewardBytesMax = 64u << 20;
+// Messages that the range of their channel refuses are sent again at this interval, and at last dropped.
+constexpr Duration kHomewardRetry = 20 * kMillisecond, kHomewardPatience = 10 * kSecond;
 // The limit for the changed keys in one invalidation. A larger write sends several.
 constexpr size_t kChangedKeysMax = 1u << 20;
+
+// An event counts as local on the node that owns its range, even if the slot map advertises another node for that slot.
+bool has_other_owner(const Directory& directory, uint16_t slot, NodeId node) {
+  const auto* span = directory.range_map().span_at({}, slot);
+  return span != nullptr && directory.other_owner({{}, static_cast<uint16_t>(span->first_slot)}, node) != nullptr;
+}
 
 // This returns the keys in the order of their first notices, and whether any other key may have changed too.
 std::pair<std::vector<std::string_view>, bool> distinct_changed_keys(const Notices& notices) {
@@ -66,6 +75,9 @@ void ClusterPubSub::distribute_notices(RangeId range, NodeId client_node, Notice
         client_node == self() ? deliver_to_local_clients(std::move(notice))
                               : queue_notice_before_reply(client_node, notice);
         break;
+      case Notice::Kind::kMessagesLost:
+      case Notice::Kind::kTookOver:
+      case Notice::Kind::kTenureEnded: take_notice_of_own_leader(notice); break;
       case Notice::Kind::kFeedEvent:
       case Notice::Kind::kFeedGap: break;  // The queue of a feed takes these with the effects of their command.
       default: changes.push_back(std::move(notice));
@@ -79,38 +91,72 @@ void ClusterPubSub::route_published_message(RangeId range, Notice message) {
   // True: the message was already routed to this range, which had its home slot then.
   const bool was_sent_here = message.sender != 0;
   if (home != range && !was_sent_here) {
-    if (homeward_bytes_ + message.bytes() > kHomewardBytesMax) return counters_.messages_dropped.add_owned();
+    Homeward& way = homeward_[message_ordering_slot(message)];
+    if (homeward_bytes_ + message.bytes() > kHomewardBytesMax) {
+      way.has_dropped = true;
+      return counters_.messages_dropped.add_owned();
+    }
     assign_sender_and_sequence(message, 0);
-    std::string& pending = homeward_[message_ordering_slot(message)].pending;
-    homeward_bytes_ -= pending.size();
-    message.encode(pending);
-    homeward_bytes_ += pending.size();
+    if (way.pending.empty()) way.first_pending = message.number;
+    homeward_bytes_ -= way.pending.size();
+    message.encode(way.pending);
+    homeward_bytes_ += way.pending.size();
     return;
   }
   counters_.messages.add_owned();
   audience_->find_nodes_with_receivers(message.kind, message.name, receivers_);
+  // Nodes learn of a slot's new owner at different times. If each decided for itself, a cluster client could get a
+  // keyspace notification from neither owner.
+  const uint16_t slot = message.slot;
+  const auto address_to = [&](NodeId node) {
+    if (slot >= sharding::kSlots || node_.level() < kMessageLossLevel) return;
+    message.slot = has_other_owner(node_.directory, slot, node) ? Notice::kOtherOwner : Notice::kNoSlot;
+  };
   bool here = false;
-  for (const NodeId node : receivers_) node == self() ? void(here = true) : queue_notice(node, message);
-  if (here) deliver_to_local_clients(std::move(message));
+  for (const NodeId node : receivers_) {
+    address_to(node);
+    node == self() ? void(here = true) : queue_notice(node, message);
+  }
+  if (here) address_to(self());
+  if (here) receive_message(self(), std::move(message));
 }
 
 void ClusterPubSub::forward_messages_for_ordering() {
-  std::erase_if(homeward_, [](const auto& way) { return !way.second.under_way && way.second.pending.empty(); });
+  if (audience_->take_script_message()) announce_that_scripts_publish();
   for (auto& [slot, way] : homeward_) {
-    if (way.under_way || way.pending.empty()) continue;
+    if (std::exchange(way.has_dropped, false)) announce_loss({slot, slot + 1U});
+  }
+  std::erase_if(homeward_, [](const auto& way) { return way.second.under_way.empty() && way.second.pending.empty(); });
+  for (auto& [slot, way] : homeward_) {
+    if (!way.under_way.empty() || way.pending.empty() || (way.retry_at != 0 && loop_.now() < way.retry_at)) continue;
     const std::optional<RangeId> home = ranges_.map().locate({{}, slot});
     if (!home) continue;
-    way.under_way = true;
-    const std::string messages = std::exchange(way.pending, {});
-    CAIRN_ASSERT_MSG(homeward_bytes_ >= messages.size(), "each waiting message is counted");
-    homeward_bytes_ -= messages.size();
-    const std::array<std::string_view, 2> argv{kPublishCommand.name, messages};
+    way.under_way = std::exchange(way.pending, {});
+    way.first_under_way = way.first_pending;
+    const std::array<std::string_view, 2> argv{kPublishCommand.name, way.under_way};
     range_router_.ask({&kPublishCommand, argv, {{}, slot}, 2, {}}, *home,
-                      [this, &under_way = way.under_way](std::string_view reply) {
-                        under_way = false;
-                        if (reply.starts_with('-')) counters_.messages_dropped.add_owned();
-                      });
+                      [this, &sent = way](std::string_view reply) { on_homeward_reply(sent, reply); });
   }
+}
+
+// Sending a batch again is safe, because the nodes of the subscribers drop the messages that they already have.
+void ClusterPubSub::on_homeward_reply(Homeward& way, std::string_view reply) {
+  const std::string messages = std::exchange(way.under_way, {});
+  if (reply.starts_with('-')) {
+    way.failing_since = std::min(way.failing_since, loop_.now());
+    if (loop_.now() < way.failing_since + kHomewardPatience) {
+      way.pending.insert(0, messages);
+      way.first_pending = way.first_under_way;
+      way.retry_at = loop_.now() + kHomewardRetry;
+      return;
+    }
+    way.has_dropped = true;
+    counters_.messages_dropped.add_owned();
+  }
+  way.retry_at = 0;
+  way.failing_since = kNever;
+  CAIRN_ASSERT_MSG(homeward_bytes_ >= messages.size(), "each waiting message is counted");
+  homeward_bytes_ -= messages.size();
 }
 
 // The notices are those of one atomic write. Only the writer's node can tell which of its connections `sender` is.
@@ -162,12 +208,8 @@ void ClusterPubSub::deliver_to_local_clients(Notice notice) {
   switch (notice.kind) {
     case Notice::Kind::kMessage:
     case Notice::Kind::kShardMessage: {
-      // An event counts as local on the node that owns its range, even if the slot map advertises another node for that
-      // slot.
-      const auto* span =
-          notice.slot < sharding::kSlots ? node_.directory.range_map().span_at({}, notice.slot) : nullptr;
-      const bool foreign = span != nullptr && node_.directory.other_owner({{}, static_cast<uint16_t>(span->first_slot)},
-                                                                          self()) != nullptr;
+      const bool foreign = notice.slot == Notice::kOtherOwner ||
+                           (notice.slot < sharding::kSlots && has_other_owner(node_.directory, notice.slot, self()));
       if (!check_and_record_duplicate(notice)) listeners.queue_for_delivery(std::move(notice), foreign);
       return;
     }

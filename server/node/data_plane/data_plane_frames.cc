@@ -196,7 +196,7 @@ void DataPlane::send_to_all(const std::string& frame) {
 
 bool DataPlane::owes_peers() {
   return routing_.must_await_peers_before_exit() || range_store_.owes_peers() ||
-         std::ranges::any_of(node_.liveness, [this](const auto& entry) {
+         coordination_.pub_sub().owes_messages() || std::ranges::any_of(node_.liveness, [this](const auto& entry) {
            return entry.second.liveness.reachable && sender_.queued(entry.first) > 0;
          });
 }

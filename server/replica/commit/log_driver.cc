@@ -34,6 +34,9 @@ LogDriver::LogDriver(const ReplicaState& replica, LogDriverOwner& owner, std::un
     : replica_(replica), owner_(owner), core_(std::move(core)), applied_reported_(replica.tablet.applied().index) {}
 
 void LogDriver::step(const consensus::Input& input) {
+  if (const auto* received = std::get_if<consensus::Received>(&input)) {
+    if (const auto* asked = std::get_if<consensus::TimeoutNow>(&received->message)) last_asked_in_ = asked->term;
+  }
   core_->step(replica_.loop.now(), input, *out_);
   replica_.touch();  // The core's next deadline may have changed.
   process_core_output();

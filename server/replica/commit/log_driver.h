@@ -40,6 +40,7 @@ class LogDriver {
 
   // Gives the core an input, and carries out its output.
   void step(const consensus::Input& input);
+  Term last_asked_in() const { return last_asked_in_; }  // The term of the last leader that has offered a transfer.
   // Returns the index of the new entry. None: it is certainly not in the log. Call process_core_output() afterwards.
   std::optional<LogIndex> propose(Instant now, consensus::Proposal proposal);
   // Carries out the output of the core, and the output that follows from that, until there is none. A nested call does
@@ -85,6 +86,7 @@ class LogDriver {
   std::unique_ptr<consensus::Envelope> paused_reply_;
   Instant pause_until_ = 0;
   LogIndex applied_reported_;
+  Term last_asked_in_;
   consensus::EventRing events_;
 
   // Writes that were given to the shared log. They are durable when the log is durable up to `position`.

@@ -59,7 +59,7 @@ std::string Listeners::difference(const Latitude& latitude) const {
       std::ranges::sort(came);
       std::ranges::sort(messages);
     }
-    if (latitude.killed ? !std::ranges::includes(messages, came) : messages != came)
+    if (messages != came)
       return fmt::format("a subscriber gets as {}: {}; on the plain path: {}", channel, to_text(came),
                          to_text(messages));
   }
@@ -72,10 +72,10 @@ std::string Listeners::compare(const Latitude& latitude, Duration patience) {
   collect(*plain_, expected_);
   const auto agree = [&] {
     collect(*subject_, got_);
-    return difference(latitude).empty();
+    return broken() || difference(latitude).empty();
   };
   stage_.subject().poll_until(agree, patience);
-  return difference(latitude);
+  return broken() ? "" : difference(latitude);
 }
 
 }  // namespace cairn::sim::crossing

@@ -14,7 +14,6 @@ class Listeners {
   Listeners(Stage& stage, bool subscribes);  // otherwise they track all keys
   struct Latitude {
     bool reshaped = false;        // Leaders may have changed.
-    bool killed = false;          // Messages may be lost.
     bool several_ranges = false;  // The commands may have run in different ones.
   };
   bool broken() const { return subject_->broken(); }

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <functional>
 
+#include "server/coordination/shared/message_handovers.h"
 #include "server/replica/replica.h"
 #include "storage/tablet/tablet.h"
 #include "test/sim/crossing/feed_reader.h"
@@ -369,15 +370,15 @@ void Trial::run_rounds(const Commands& first, const Happening& happening, Blocke
 }
 
 Verdict Trial::compare_listeners(Listeners& listeners, bool killed) {
+  const bool excused = judge_.saw_failure() || allowance().anything;
+  const std::string difference =
+      listeners.compare({killed || meanwhile_->has(Meanwhile::kReshapes) || judge_.saw_transfer(), several_ranges_},
+                        excused ? 0 : server::MessageHandovers::kPatience + kSecond);
   if (listeners.broken()) {
     if (!killed) throw Violation("a listener loses its connection though no node has died");
     judge_.give_up(GiveUp::kListenerLost);
     return Verdict::kNone;
   }
-  const bool excused = judge_.saw_failure() || allowance().anything;
-  const std::string difference = listeners.compare(
-      {killed || meanwhile_->has(Meanwhile::kReshapes) || judge_.saw_transfer(), killed, several_ranges_},
-      excused ? 0 : kSecond);
   if (difference.empty()) return excused ? Verdict::kAgreed : Verdict::kJudged;
   if (!excused) throw Violation(difference);
   judge_.give_up(GiveUp::kListenerInDoubt);

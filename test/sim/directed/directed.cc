@@ -15,6 +15,7 @@
 #include "test/sim/directed/outages.h"
 #include "test/sim/directed/small_disks.h"
 #include "test/sim/directed/spread_cluster.h"
+#include "test/sim/directed/subscribers.h"
 #include "test/sim/directed/troubled_leaders.h"
 
 namespace cairn::sim::directed {
@@ -402,6 +403,9 @@ constexpr auto kDirectedScenarios = std::to_array<DirectedScenario>({
     {"closed-client-meets-a-transfer-behind-a-slow-command", &closed_client_meets_a_transfer_behind_a_slow_command},
     {"abandoned-write-ends-with-its-leader", &abandoned_write_ends_with_its_leader},
     {"outcomes-outlast-an-outage", &outcomes_outlast_an_outage},
+    {"planned-changes-lose-no-message", &planned_changes_lose_no_message},
+    {"faults-close-subscribers-that-miss", &faults_close_subscribers_that_miss},
+    {"failover-spares-other-subscribers", &failover_spares_other_subscribers},
 });
 
 const DirectedScenario& choose_scenario(uint64_t seed, std::string_view name) {

@@ -144,6 +144,25 @@ TEST_CASE_METHOD(Listening, "the listeners of a node that is cut off are forgott
   CHECK(ask(asking, {"PUBSUB", "NUMSUB", "c"}).ends_with(":2\r\n"));
 }
 
+TEST_CASE_METHOD(Listening, "a node that stays cut off closes its subscribers, but not those of Sentinel") {
+  Session &listener = subscriber(far), &sentinel_client = client(far), &elsewhere = subscriber(home);
+  ask(sentinel_client, {"SUBSCRIBE", "+switch-master"});
+  cut_off(far);
+  h.run_for(far.options.wait_for_leader + 3 * kSecond);
+  CHECK(listener.wants_close());
+  CHECK_FALSE(sentinel_client.wants_close());
+  CHECK_FALSE(elsewhere.wants_close());
+}
+
+TEST_CASE_METHOD(Listening, "a subscriber that its channel's leader has not heard of is closed when the link returns") {
+  cut_off(far);
+  Session& listener = subscriber(far);
+  REQUIRE(ask(client(home), {"PUBLISH", "c", "unheard"}) == ":0\r\n");
+  h.cut.clear();
+  h.run_for(2 * kSecond);
+  CHECK(listener.wants_close());
+}
+
 TEST_CASE_METHOD(Listening, "a tracking client's cache is invalidated within a second when its node is cut off") {
   Session& reader = caching(far);
   cut_off(far);
