@@ -60,7 +60,7 @@ inline constexpr auto kGenericCommands = std::to_array<CommandSpec>({
      .categories = kAclKeyspace | kAclRead | kAclSlow | kAclDangerous, .place = CommandPlace::kWalk,
      .tips = "request_policy:all_shards nondeterministic_output_order", .arguments = "pattern:pattern",
      .summary = "All keys that match a pattern", .since = "1.0.0",
-     .differs = "Does not read a snapshot. [SCAN](../using/clients.md#scan)"},
+     .differs = "Blocks a keyspace with several ranges for up to 60 s. [SCAN](../using/clients.md#scan)"},
     {.name = "PERSIST", .arity = 2, .flags = kWrite | kFast, .first_key = 1, .last_key = 1, .step = 1, .effect = MergeEffect::kExpire, .needs = MergeNeeds::kNone,
      .categories = kAclKeyspace | kAclWrite | kAclFast, .place = CommandPlace::kRange, .evaluate = &evaluate_persist,
      .key_flags = "RW update",

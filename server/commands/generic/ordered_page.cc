@@ -117,6 +117,14 @@ EvalStatus evaluate_ordered_page(EvalContext& ctx, Argv argv) {
 }
 }  // namespace
 
+KeyInterval interval_of_pattern(std::string_view pattern) {
+  KeyInterval interval;
+  interval.start = pattern.substr(0, pattern.find_first_of("*?[\\"));
+  if (const size_t last = interval.start.find_last_not_of('\xFF'); last != std::string::npos)
+    interval.end = interval.start.substr(0, last) + static_cast<char>(interval.start[last] + 1);
+  return interval;
+}
+
 std::string_view parse_key_interval(Argv argv, KeyInterval& interval) {
   if (!is_open_start(argv[1])) interval.start = argv[1];
   if (!is_open_end(argv[2])) interval.end = argv[2];

@@ -23,6 +23,7 @@ struct KeyInterval {
 
   bool empty() const { return limit == 0 || (end && *end <= start); }
 };
+KeyInterval interval_of_pattern(std::string_view pattern);  // No key outside of the result matches the glob pattern.
 // Parses a whole CAIRN.RANGE command. Returns the error, or nothing.
 std::string_view parse_key_interval(Argv argv, KeyInterval& interval);
 

@@ -2,6 +2,7 @@
 
 #include "server/commands/blocking/wait_request.h"
 #include "server/commands/databases.h"
+#include "server/commands/generic/ordered_page.h"
 #include "server/commands/generic/scan.h"
 #include "server/commands/info/command_info.h"
 #include "server/commands/inner_commands.h"
@@ -9,6 +10,7 @@
 #include "server/commands/messages/publish.h"
 #include "server/commands/messages/subscriber_counts.h"
 #include "server/resp/number.h"
+#include "sharding/key_encoding.h"
 #include "sharding/range_descriptor.h"
 #include "sharding/slot.h"
 #include "storage/rows/row_page.h"
@@ -24,7 +26,13 @@ class KeyWalk {
   KeyWalk(EvalContext& ctx, uint64_t cursor, const ScanOptions& options)
       : ctx_(ctx),
         options_(options),
-        page_(page_of_meta_rows(ctx.keyspace, row_before_cursor(ctx.keyspace, cursor), 0)) {}
+        page_(page_of_meta_rows(ctx.keyspace, row_before_cursor(ctx.keyspace, cursor), 0)) {
+    if (!is_ordered(ctx.keyspace) || !options.pattern) return;
+    // The other keys cannot match, and their ranges need not be locked.
+    const KeyInterval matching = interval_of_pattern(*options.pattern);
+    if (!matching.start.empty()) page_.start_after = sharding::key_bound(ctx.keyspace, matching.start);
+    if (matching.end) page_.bound = sharding::key_bound(ctx.keyspace, *matching.end);
+  }
 
   // Calls `take(key)` for each key that is shown. The walk ends when that returns false, or at the first position
   // behind `count` keys. False: rows are missing, or the script has to move to a background thread.
@@ -54,7 +62,7 @@ class KeyWalk {
         return false;
       }
       if (!ctx_.rows.work.spend(WorkBudget::kSeek + 2 * (looked_at - before))) return false;
-      if (!more || end.complete) break;
+      if (!more || end.complete || !page_.reaches(end.reached)) break;
       // A page that ends at a key was full, also if the view has left out what does not match.
       if (is_row_of_key(end.reached)) looked_at = std::max(looked_at, before + page_.rows_max);
       if (looked_at < count || cursor_of_row(end.reached) == position) continue;

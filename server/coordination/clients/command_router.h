@@ -110,6 +110,8 @@ class CommandRouter final : DataPlanePart, public CommandSink {
   // command_router_everywhere.cc
   void dispatch_all_ranges_command(const CommandCall& call, Instant deadline);
   void tell_peers_of_cluster_scans();
+  // Runs KEYS as a transaction. False: it has to walk over the ranges instead.
+  bool list_keys_atomically(const CommandCall& call, Instant deadline);
   void run_key_scan(const CommandCall& call, ReplyDone done);
   std::vector<KeyspaceId> affected_keyspaces(const CommandCall& call) const;
   // Finds out whether these keyspaces have keys or indexes that the flush would remove.

@@ -13,6 +13,7 @@
 #include "server/commands/generic/scan.h"
 #include "server/commands/import.h"
 #include "server/commands/rows/feed.h"
+#include "server/commands/scripting/script_call.h"
 #include "server/commands/series/search/search_commands.h"
 #include "server/coordination/clients/command_router.h"
 #include "server/coordination/clients/empty_database.h"
@@ -20,6 +21,7 @@
 #include "server/coordination/clients/ordered_walk.h"
 #include "server/coordination/shared/leased_import.h"
 #include "server/coordination/shared/system_row_store.h"
+#include "server/coordination/transactions/transaction_coordinator.h"
 #include "server/ranges/ranges.h"
 #include "server/replica/replica.h"
 #include "server/resp/messages.h"
@@ -66,6 +68,22 @@ void count_keys_holding_streams(RangeRouter& router, KeyspaceId keyspace, std::s
              [=, &router](std::string_view type) {
                count_keys_holding_streams(router, keyspace, keys, found + (type == "+stream\r\n" ? 1 : 0), done);
              });
+}
+
+// Takes the keys out of a reply of KEYS for which `is_wanted` does not hold.
+std::string filter_listed_keys(std::string_view reply, const std::function<bool(std::string_view)>& is_wanted) {
+  if (!reply.starts_with('*')) return std::string(reply);
+  std::string keys, head;
+  size_t count = 0;
+  for (uint64_t left = take_head(reply).children; left > 0; --left) {
+    const std::string_view key = take_head(reply).text;
+    if (!is_wanted(key)) continue;
+    RespWriter(keys, 2).bulk(key);
+    ++count;
+  }
+  RespWriter(head, 2).array(count);
+  keys.insert(0, head);
+  return keys;
 }
 
 bool has_merge_under_way(const Directory& directory, KeyspaceId keyspace) {
@@ -156,6 +174,43 @@ void CommandRouter::tell_peers_of_cluster_scans() {
   for (const Notice& notice : hub_.scan_share.take_due_notices(loop_.now())) hub_.peers->queue_notice({}, notice);
 }
 
+// KEYS travels as it does inside MULTI. A client that accepts stale reads does not pay for locks, and only the pages of
+// a walk can pass a restore.
+bool CommandRouter::list_keys_atomically(const CommandCall& call, Instant deadline) {
+  const KeyspaceId keyspace = call.place.keyspace;
+  const bool is_whole = is_default(keyspace) ? whole() : sharding_bits(keyspace) == kWholeKeyspace;
+  ScanShare::Slots slots{{0, sharding::kSlots - 1}};
+  const bool is_share = covers_only_own_slots(call) && std::exchange(slots, hub_.scan_share.advertised()) != slots;
+  if (consensus::is_convergent(keyspace) || call.target.consistency >= Consistency::kOne || slots.empty() ||
+      is_loading(hub_, keyspace) || !(is_whole || runs_across_ranges()))
+    return false;
+  const uint8_t options =
+      ScriptCall::kSingleCommand | ScriptCall::kOnlyReads | (is_whole ? ScriptCall::kAnySlot : ScriptCall::kMayLeave);
+  const std::string header = ScriptCall{options, {}}.header();
+  const std::array<std::string_view, 6> words{kScriptReadingCommand.name, header, {}, "0", call.argv[0], call.argv[1]};
+  CommandCall script{&kScriptReadingCommand, words, call.place, call.proto, call.target};
+  const bool has_old_rows = key_moves_of(node_.directory.key_moves(), keyspace).has_old_rows;
+  if (is_whole || (has_sole_range(keyspace) && !is_share && !has_old_rows)) {
+    script.place.needs_all_keys = !is_whole;
+    range_router_.run_locally_or_forward(call.target.id, range_router_.range_at(script).value_or(kAnyRange), script,
+                                         deadline);
+    return true;
+  }
+  script.place.slot = kAcrossRanges;
+  PendingTransaction transaction{.command = OwnedCommand(script), .only_reads = true};
+  if (is_share || has_old_rows) {
+    const auto is_wanted = [this, slots, place = call.place](std::string_view key) {
+      return ScanShare::contains(slots, sharding::key_slot(key)) &&
+             hub_.keyspaces.keyspace_of({0, place.keyspace, place.database}, key) == place.keyspace;
+    };
+    transaction.done = [this, is_wanted, target = call.target](std::string_view reply, const KeyMoments* /*moments*/) {
+      range_router_.deliver(target, filter_listed_keys(reply, is_wanted));
+    };
+  }
+  transactions_.enqueue_for_session(std::move(transaction));
+  return true;
+}
+
 void CommandRouter::run_internal_key_scan(KeyPlace place, Argv argv, ReplyDone done) {
   run_key_scan({find_command(argv[0]), argv, place, 2, {{ReplyTarget::Kind::kCallback, {}, 0, 0}}}, std::move(done));
 }
@@ -167,6 +222,7 @@ void CommandRouter::dispatch_all_ranges_command(const CommandCall& call, Instant
         [this, target = call.target] { range_router_.deliver(target, error_reply(kKeyspaceLoading)); });
   if (is_series_search(*call.spec)) return series_.execute_multi_series_command(call);
   if ((call.spec->flags & kOfIndexes) != 0) return indexes_.execute(call);
+  if (call.spec->form == CommandForm::kKeys && list_keys_atomically(call, deadline)) return;
   if (call.spec->place == CommandPlace::kWalk)
     return run_key_scan(call,
                         [this, target = call.target](std::string_view reply) { range_router_.deliver(target, reply); });

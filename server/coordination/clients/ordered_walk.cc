@@ -30,9 +30,7 @@ void OrderedWalk::parse_walk_arguments(Argv argv) {
   switch (form_) {
     case CommandForm::kKeys:
       pattern_ = argv[1];
-      left_.start = pattern_.substr(0, pattern_.find_first_of("*?[\\"));
-      if (const size_t last = left_.start.find_last_not_of('\xFF'); last != std::string::npos)
-        left_.end = left_.start.substr(0, last) + static_cast<char>(left_.start[last] + 1);
+      left_ = interval_of_pattern(pattern_);
       break;
     case CommandForm::kRandomKey:
       if (const auto spans = map_->spans(place_.keyspace); !spans.empty())

@@ -52,5 +52,46 @@ TEST_CASE("MGET of more than 10,000 keys is one transaction") {
   CHECK(counted.read.get() == before + 1);
 }
 
+TEST_CASE("KEYS lists a renamed key once") {
+  const auto [ranges, whole] = GENERATE(table<uint32_t, bool>({{6, false}, {1, false}, {1, true}}));
+  RenamedKey c(ranges, whole);
+  for (size_t round = 0; round < 12; ++round) {
+    c.h.frame_delay = (1 + round / 3) * kMillisecond / 2;
+    CHECK_THAT(c.while_renaming(c.client(*c.nodes[round % 3]), {"KEYS", "job:*"}),
+               Catch::StartsWith("*1\r\n$5\r\njob:"));
+  }
+}
+
+TEST_CASE("KEYS of a cluster client lists each key on one node") {
+  RenamedKey c(GENERATE(1U, 6U));
+  int64_t listed = 0;
+  for (test::HarnessNode* node : c.nodes)
+    listed += std::stoll(c.last_reply(c.client(*node, "10.0.0.9:50000", true), {{"KEYS", "*"}}).substr(1));
+  CHECK(listed == 3001);
+}
+
+TEST_CASE("KEYS with a prefix needs only the ranges of that prefix in an ordered keyspace") {
+  RenamedKey c;
+  c.create_keyspace({.strategy = {}, .sharding = Sharding::kRange});
+  Session& session = c.client(*c.nodes[0]);
+  REQUIRE(c.last_reply(session, {{"SELECT", "16"}, {"MSET", "a", "1", "m", "1", "m1", "1", "n", "1", "z", "1"}}) ==
+          "+OK\r\n");
+  c.order({.kind = Request::Kind::kSplit, .range = c.range, .text = "c"});
+  c.h.run_for(3 * kSecond);
+  const auto evaluations_of = [&](const std::string& pattern, const RenamedKey::Words& keys) {
+    const auto count = [&] {
+      uint64_t sum = 0;
+      for (test::HarnessNode* node : c.nodes) sum += node->node->data_plane().counters().replica.evaluations.get();
+      return sum;
+    };
+    const uint64_t before = count();
+    CHECK(c.last_reply(session, {{"KEYS", pattern}}) == test::request(keys));
+    return count() - before;
+  };
+  const uint64_t of_all = evaluations_of("*", {"a", "m", "m1", "n", "z"});
+  CHECK(evaluations_of("m*", {"m", "m1"}) < of_all);
+  CHECK(evaluations_of("a", {"a"}) < of_all);
+}
+
 }  // namespace
 }  // namespace cairn::server
