@@ -95,8 +95,8 @@ class QueryParser {
   bool ends_group() const { return !in_.more() || in_.peek() == ')' || at_nearest(); }
 
   // DIALECT 1 binds its operators in another order: a row of plain words most tightly, then `|`, then `@field:`, then
-  // the blank. A `-` takes all the rest of its group.
-  bool in_first_dialect() const { return options_.dialect == 1; }
+  // the blank. A `-` takes all the rest of its group. As in Redis, it is the dialect of a query that names none.
+  bool in_first_dialect() const { return options_.dialect <= 1; }
 
   Part each_in_first_dialect(Named named, size_t depth) {
     Clause whole{kEach};

@@ -188,7 +188,7 @@ TEST_CASE_METHOD(Shop, "a backslash in a tag escapes only punctuation and blanks
           {R"(@t:{a\_b\ c})", "[1 without]"}});
 }
 
-TEST_CASE_METHOD(Shop, "DIALECT 1 binds operators in its own order") {
+TEST_CASE_METHOD(Shop, "DIALECT 1 binds operators in its own order, and is the default") {
   hashes = {{"a", {{"w", "red wine"}, {"v", "dry"}, {"n", "1"}}},
             {"b", {{"w", "red carpet"}, {"v", "wine"}, {"n", "2"}}},
             {"c", {{"w", "white wine"}, {"n", "3"}}}};
@@ -201,7 +201,7 @@ TEST_CASE_METHOD(Shop, "DIALECT 1 binds operators in its own order") {
       {"red carpet | white wine", "[2 b c]", "[2 b c]"},
       {"@w:red wi* @n:[2 2]", "[1 b]", "[1 b]"}};
   for (const auto& [query, first, second] : cases) {
-    expect("SEARCH", ";NOCONTENT", {{query + ";DIALECT;1", first}, {query + ";DIALECT;2", second}, {query, second}});
+    expect("SEARCH", ";NOCONTENT", {{query + ";DIALECT;1", first}, {query + ";DIALECT;2", second}, {query, first}});
   }
   CHECK(ask("SEARCH", "@w:red | @v:dry;DIALECT;1").starts_with("ERR Cairn does not support a TEXT field within"));
 }
