@@ -52,6 +52,12 @@ class Loop {
   Instant now() const { return env_.clock->now(); }
   // Returns the Unix time on which the nodes have agreed.
   uint64_t wall_ms() const { return time_.time_ms(env_.clock->wall_ms(), now()); }
+  uint64_t wall_us() const {
+    const uint64_t own_us = env_.clock->wall_us(), own_ms = own_us / 1000;
+    const Instant at = now();
+    const uint64_t agreed_ms = time_.time_ms(own_ms, at);
+    return agreed_ms == own_ms ? own_us : agreed_ms * 1000 + at % kMillisecond / kMicrosecond;
+  }
   // Returns how long the loop's thread has had a CPU. It may cost a system call.
   Duration processor_time() const { return env_.processor_time != nullptr ? env_.processor_time() : now(); }
   bool time_is_confirmed() const { return time_.confirmed(); }

@@ -181,6 +181,7 @@ void BackgroundCommands::pin_rows_and_evaluate(WaitingCommand& waiting) {
   // With the same random seed, a repeated script usually uses the same keys, which it holds from its last run.
   if (waiting.state.seed == 0) waiting.state.seed = replica_.loop.random() | 1;
   const uint64_t versions = runner_.evaluator().version_counter(), seed = waiting.state.seed;
+  const uint64_t script_us = std::max({replica_.script_us, batches_.turn_ms() * 1000, replica_.loop.wall_us()});
   const DetachedCommand::Facts facts{batches_.turn_ms(),
                                      versions,
                                      seed,
@@ -188,7 +189,10 @@ void BackgroundCommands::pin_rows_and_evaluate(WaitingCommand& waiting) {
                                      replica_.shape,
                                      replica_.host.level(),
                                      replica_.retention,
-                                     runner_.evaluator().current_index_catalog()};
+                                     runner_.evaluator().current_index_catalog(),
+                                     &replica_.loop.own_clock(),
+                                     replica_.loop.now(),
+                                     script_us};
   const CommandCall call = waiting.command.call(argv);
   if (replica_.uses.active()) replica_.uses.note(call, (call.spec->flags & kWrite) != 0);
   // With several databases, the row keys are known only during the evaluation, so the whole tablet is pinned.
@@ -217,6 +221,7 @@ void BackgroundCommands::read_without_holding_keys(WaitingCommand& waiting) {
       CAIRN_ASSERT(replica.free_reads > 0);
       --replica.free_reads;
       replica.tablet.report(command->pinned());
+      replica.script_us = std::max(replica.script_us, command->last_script_time_us());
     }
     if (const auto& error = command->pinned().error()) command->reply() = read_error_reply(*error);
     host.metrics().lookups.add(command->lookups());
@@ -253,6 +258,7 @@ void BackgroundCommands::route_background_result(WaitingCommand& waiting) {
     if (validated != nullptr) discard_evaluation(waiting);
     return runner_.await_memory(waiting, bytes);
   }
+  replica_.script_us = std::max(replica_.script_us, command.last_script_time_us());
   waiting.databases |= command.database_use().entered;
   waiting.maps_databases = command.database_use().mapped;
   if (!(validated != nullptr ? validate_used_keys(waiting, *validated) : verify_keys_held_or_restart(waiting))) return;
@@ -438,7 +444,6 @@ void BackgroundCommands::enforce_script_timeouts() {
   const Instant now = replica_.loop.now();
   for (auto& [id, script] : validated_) {
     if (!script.is_script) continue;
-    if (const auto& detached = queues_.find(id)->detached) detached->time_passed(now - script.run_began);
     if (script.run_time(now) < kNamedAfter || std::exchange(script.named, true)) continue;
     const std::string text = fmt::format("has run for 5 s in range {}; SCRIPT KILL ends it", replica_.range.value);
     replica_.host.send_notices(replica_.range, {},

@@ -20,6 +20,7 @@ uint64_t read_clock(clockid_t id) {
 
 Instant RealClock::now() const { return read_clock(CLOCK_BOOTTIME); }
 uint64_t RealClock::wall_ms() const { return read_clock(CLOCK_REALTIME) / kMillisecond; }
+uint64_t RealClock::wall_us() const { return read_clock(CLOCK_REALTIME) / kMicrosecond; }
 
 Duration thread_processor_time() { return read_clock(CLOCK_THREAD_CPUTIME_ID); }
 

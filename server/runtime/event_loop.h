@@ -20,6 +20,7 @@ class RealClock final : public Clock {
  public:
   Instant now() const override;       // CLOCK_BOOTTIME
   uint64_t wall_ms() const override;  // CLOCK_REALTIME
+  uint64_t wall_us() const override;
 };
 
 Duration thread_processor_time();  // Returns how long the calling thread has had a processor. It is a system call.

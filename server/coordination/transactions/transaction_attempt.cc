@@ -291,7 +291,8 @@ bool TransactionAttempt::fetch_from_local_leader(Key& key) {
 // ---- the evaluation ----
 
 TransactionEvaluator::Time TransactionAttempt::evaluation_time() const {
-  return {time_.now_ms != 0 ? time_.now_ms : loop_.wall_ms(), time_.script_us};
+  if (time_.now_ms != 0) return time_;
+  return {loop_.wall_ms(), std::max(time_.script_us, loop_.wall_us())};  // No leader has told its time yet.
 }
 
 // The time of a run must not be earlier than a write that it reads. If this node leads one of the ranges, the run

@@ -12,6 +12,7 @@
 #include <string>
 #include <utility>
 
+#include "base/clock.h"
 #include "base/random.h"
 #include "server/call/command_call.h"
 #include "server/commands/index/index_updater.h"
@@ -56,7 +57,7 @@ class BulkRows {
   Prefixes prefixes_;
 };
 
-// Thread safety: one thread at a time, but for cancel() and time_passed().
+// Thread safety: one thread at a time, but for cancel().
 class DetachedCommand final : private RowView, private BulkWriter {
  public:
   // What the leader knows when the command begins.
@@ -69,6 +70,10 @@ class DetachedCommand final : private RowView, private BulkWriter {
     uint32_t level = kOldestLevel;
     Retention retention = {};
     std::shared_ptr<const indexing::Catalog> indexes = {};
+    // TIME in a script is later than `script_us`, and has advanced with this clock since `began`.
+    const Clock* clock = nullptr;
+    Instant began = 0;
+    uint64_t script_us = 0;
   };
 
   DetachedCommand(OwnedCommand command, const Facts& facts, const ReplicaOptions& options,
@@ -84,9 +89,6 @@ class DetachedCommand final : private RowView, private BulkWriter {
   // The first call evaluates the command. Every call prepares the next part of its large result (BulkRows) for the log.
   void evaluate_and_prepare_next_piece();
   void cancel() { cancelled_ = true; }  // Stops the evaluation early, because nobody will ask for its result.
-
-  // Lets TIME advance in a script, which may be waiting for the clock.
-  void time_passed(Duration since_start) { passed_us_ = since_start / kMicrosecond; }
 
   // The snapshot of the tablet that the command reads. If it reports an error, the command has no result.
   const storage::PinnedRows& pinned() const { return *pinned_; }
@@ -108,7 +110,8 @@ class DetachedCommand final : private RowView, private BulkWriter {
   bool has_crossed_slots() const { return crossed_slots; }
   bool took_room() const { return cache.took_room; }
   bool take_index_work() { return index_updater_.take_left_work(); }
-  uint64_t fence() const { return facts_.retention.import; }  // The import that was active at the evaluation, or 0.
+  uint64_t fence() const { return facts_.retention.import; }   // The import that was active at the evaluation, or 0.
+  uint64_t last_script_time_us() const { return script_us_; }  // 0: no script has asked for the TIME.
   uint64_t last_version() const { return last_version_; }
   // The operations of the command's last log entry, preceded by room for the entry's header.
   storage::WriteBatch& effects() { return effects_; }
@@ -161,7 +164,8 @@ class DetachedCommand final : private RowView, private BulkWriter {
   bool use_key(std::string_view key) override;
   bool script_may_go_on() override { return !is_cancelled_or_failed(); }
   uint64_t script_time_us() override {
-    return script_us_ = std::max(script_us_ + 1, facts_.now_ms * 1000 + passed_us_);
+    const uint64_t passed_us = (facts_.clock->now() - facts_.began) / kMicrosecond;
+    return script_us_ = std::max(script_us_, facts_.script_us + passed_us) + 1;
   }
 
   WorkMemory memory_;  // Declared first, so that the reservation outlives the memory that it accounts for.
@@ -172,7 +176,6 @@ class DetachedCommand final : private RowView, private BulkWriter {
   SeededRandom random_;
   uint64_t last_version_;
   std::atomic<bool> cancelled_ = false;
-  std::atomic<uint64_t> passed_us_ = 0;
   uint64_t script_us_ = 0;
   KeyNames used_keys_;
   bool evaluated_ = false;

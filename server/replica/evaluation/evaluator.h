@@ -206,7 +206,9 @@ class Evaluator final : private RowView, private LeaderDuties {
     return setting_.uses != nullptr && setting_.uses->active() ? std::optional(setting_.uses->of(key)) : std::nullopt;
   }
   bool script_may_go_on() override;
-  uint64_t script_time_us() override { return setting_.script_us = std::max(setting_.script_us + 1, now_ms_ * 1000); }
+  uint64_t script_time_us() override {
+    return setting_.script_us = std::max({setting_.script_us + 1, now_ms_ * 1000, loop_.wall_us()});
+  }
 
   Evaluation evaluate_command(const CommandCall& call, RespWriter& reply, uint64_t now_ms, EvaluationState* state,
                               bool may_write);
