@@ -1,7 +1,7 @@
 # Finds the external libraries. docs/dependencies.md says why each one is used.
 #
 # A portable cairnd contains all of them except OpenSSL and the C library. That needs static archives which require no newer
-# glibc than 2.34, and Debian 12 has such archives. The tests always use the shared libraries.
+# glibc than 2.34, and Debian 12 has such archives. The tests use the shared libraries, except for Lua.
 cmake_host_system_information(RESULT host QUERY DISTRIB_INFO)
 set(can_be_portable OFF)
 if("${host_ID} ${host_VERSION_ID}" STREQUAL "debian 12" AND NOT CAIRN_SANITIZE AND NOT CAIRN_FUZZ)
@@ -46,7 +46,7 @@ cairn_find_library(cli11 libcli11-dev CLI/CLI.hpp)
 cairn_find_library(curl libcurl4-openssl-dev curl/curl.h)  # A node loads the library when it first needs S3.
 cairn_find_library(fmt libfmt-dev fmt/format.h NAMES fmt)
 cairn_find_library(json nlohmann-json3-dev nlohmann/json.hpp)
-cairn_find_library(lua liblua5.1-0-dev lua5.1/lua.h NAMES lua5.1-c++ lua5.1 lua-5.1 lua ARCHIVE liblua5.1-c++.a)
+cairn_find_library(lua liblua5.1-0-dev lua5.1/lua.h NAMES lua5.1-c++ lua5.1 lua-5.1 lua)
 cairn_find_library(lz4 liblz4-dev lz4.h NAMES lz4 ARCHIVE liblz4.a)
 cairn_find_library(protozero libprotozero-dev protozero/pbf_reader.hpp)
 cairn_find_library(re2 libre2-dev re2/re2.h NAMES re2 ARCHIVE libre2.a)
@@ -95,9 +95,21 @@ if(NOT lua_throws)
   set(c_lua ${CAIRN_LUA_LIBRARY})
   unset(CAIRN_LUA_LIBRARY CACHE)
   message(FATAL_ERROR "${c_lua} was compiled as C, so an error in a script would abort the node. Cairn needs Lua 5.1 "
-    "compiled as C++, such as liblua5.1-c++ in Debian's liblua5.1-0-dev. -DCAIRN_LUA_LIBRARY=FILE with "
-    "-DCAIRN_PORTABLE=OFF names another library.")
+    "compiled as C++, such as liblua5.1-c++ in Debian's liblua5.1-0-dev. -DCAIRN_LUA_LIBRARY=FILE names another "
+    "library.")
 endif()
+
+# server/lua/vm/string_table.cc replaces one of Lua's internal functions. The linker can do that only in an archive, so
+# every program uses that.
+string(REGEX REPLACE "\\.so[.0-9]*$" ".a" lua_archive ${CAIRN_LUA_LIBRARY})
+if(NOT EXISTS ${lua_archive})
+  message(FATAL_ERROR "Cairn needs Lua as a static library, but ${lua_archive} does not exist. "
+    "-DCAIRN_LUA_LIBRARY=FILE names another one.")
+endif()
+set(lua_intern _Z12luaS_newlstrP9lua_StatePKcm)
+set_property(TARGET cairn::lua PROPERTY INTERFACE_LINK_LIBRARIES ${lua_archive})
+target_link_options(cairn::lua INTERFACE LINKER:--wrap=${lua_intern} LINKER:--undefined=__wrap_${lua_intern})
+list(APPEND CAIRN_STATIC_PACKAGES liblua5.1-0-dev)
 
 # These two are optional.
 if(NOT CAIRN_SANITIZE)

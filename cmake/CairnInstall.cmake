@@ -31,6 +31,9 @@ if(CAIRN_PORTABLE)
   foreach(license Apache-2.0 GPL-2 GPL-3 LGPL-2.1)
     install(FILES /usr/share/common-licenses/${license} RENAME ${license}.txt ${place})
   endforeach()
+else()  # Lua is linked in anyway.
+  install(FILES /usr/share/doc/liblua5.1-0-dev/copyright RENAME liblua5.1-0-dev.txt OPTIONAL
+    DESTINATION share/doc/cairn/licenses COMPONENT licenses)
 endif()
 install(CODE "set(CAIRN_SERVICE_FILES \"${CMAKE_SOURCE_DIR}/deploy/systemd\")")
 install(SCRIPT cmake/InstallService.cmake)

@@ -159,3 +159,28 @@ TEST_CASE("a library keeps its upvalues when the host stops a call") {
             .error()
             .message.ends_with("FUNCTION LOAD timeout"));
 }
+
+// Lua 5.1 itself hashes only every fifth byte of these strings, so all of them would have one hash. Tables iterate over
+// the keys of one chain in an order that depends only on their insertion.
+TEST_CASE("long strings that differ only in their middle have different hashes") {
+  const auto order_of = [](const std::string& letters) {
+    return run_lua(
+               "local t, order = {}, '' for i = 1, 20 do "
+               "t[string.rep('x', 76) .. string.sub('" +
+               letters +
+               "', i, i) .. string.rep('x', 73)] = i end "
+               "for _, i in pairs(t) do order = order .. i .. ' ' end return order")
+        .out;
+  };
+  CHECK_THAT(order_of("abcdefghijklmnopqrst"), Catch::StartsWith("$51"));
+  CHECK(order_of("abcdefghijklmnopqrst") != order_of("ABCDEFGHIJKLMNOPQRST"));
+}
+
+TEST_CASE("equal long strings stay one string while the garbage collector runs") {
+  const std::string script =
+      "local kept, pad = {}, string.rep('x', 40) "
+      "for i = 1, 300000 do local n = i * 7919 % 5003 local name = pad .. n .. pad "
+      "if kept[i % 97] and kept[i % 97][2] ~= pad .. kept[i % 97][1] .. pad then return i end "
+      "kept[i % 97] = {n, name} end return 0";
+  CHECK(run_lua(script, kLuaManySteps).out == ":0\r\n");
+}
