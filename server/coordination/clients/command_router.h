@@ -83,7 +83,7 @@ class CommandRouter final : DataPlanePart, public CommandSink {
   bool leads_here(KeyPlace place) const override;
   void check_for_clock_jump() override { loop_.check_for_clock_jump(); }
   Instant now() const override { return loop_.now(); }
-  uint64_t wall_us() const override { return loop_.own_clock().wall_ms() * 1000; }
+  uint64_t wall_us() const override { return loop_.own_clock().wall_us(); }
   InfoSections info_sections() const override { return host_.info_sections(); }
   SessionHub& hub() override { return hub_; }
   std::string_view requirepass() const override;
@@ -110,6 +110,8 @@ class CommandRouter final : DataPlanePart, public CommandSink {
   // command_router_everywhere.cc
   void dispatch_all_ranges_command(const CommandCall& call, Instant deadline);
   void tell_peers_of_cluster_scans();
+  // Runs KEYS as a transaction. False: it has to walk over the ranges instead.
+  bool list_keys_atomically(const CommandCall& call, Instant deadline);
   void run_key_scan(const CommandCall& call, ReplyDone done);
   std::vector<KeyspaceId> affected_keyspaces(const CommandCall& call) const;
   // Finds out whether these keyspaces have keys or indexes that the flush would remove.
