@@ -79,7 +79,7 @@ def differences(workspace):
     first, second, third = cluster.nodes
     third.flags.append("--cluster.lease_reads=true")
     cluster.start()
-    wait_for(lambda: messages(first).get("setting_differs", "").startswith("cluster.lease_reads is true on node"), "the difference")
+    wait_for(lambda: messages(first).get("setting_differs", "").startswith("cluster.lease_reads is the default on node"), "the difference")
     with second.client_connection() as client:
         expect(client("CONFIG", "SET", "cluster.lease_reads", "false", "maxclients", "500") == b"OK", "CONFIG SET")
         expect(client.pipeline([("MULTI",), ("CONFIG", "SET", "timeout", "700"), ("EXEC",)])[-1] == [b"OK"], "CONFIG SET in MULTI")
