@@ -193,8 +193,16 @@ bool SimClient::ask(const std::vector<std::string>& argv, std::function<void(std
   return true;
 }
 
+void SimClient::together(const std::function<void()>& asks) {
+  corked_.emplace();
+  asks();
+  std::string bytes = *std::exchange(corked_, {});
+  if (!bytes.empty()) send(std::move(bytes), {});
+}
+
 void SimClient::send(std::string bytes, std::vector<Pending> pending) {
   for (Pending& p : pending) outstanding_.push_back(std::move(p));
+  if (corked_) return void(*corked_ += bytes);
   const uint64_t connection = connection_;
   last_request_ = std::max(last_request_ + 1, world_.now() + world_.network.between(10, 200) * kMicrosecond);
   world_.at(last_request_, [this, connection, bytes = std::move(bytes)] {

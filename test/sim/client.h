@@ -5,6 +5,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <set>
 #include <string>
 #include <vector>
@@ -51,6 +52,8 @@ class SimClient {
   // A command outside of the history. `done` gets the reply, or nothing if the connection breaks. False: it was not
   // sent.
   bool ask(const std::vector<std::string>& argv, std::function<void(std::string_view reply)> done);
+  // Whatever `asks` sends reaches the node at once, as one pipeline.
+  void together(const std::function<void()>& asks);
   uint64_t connection() const { return connection_; }  // changes when it breaks
   void stay_at(SimMachine* machine);                   // null: anywhere
   bool connected() const { return session_ != nullptr; }
@@ -121,6 +124,7 @@ class SimClient {
   uint64_t request_ = 0;     // counts sends; a timeout belongs to one
   uint64_t connection_ = 0;  // counts connections; callbacks of an old one are recognised by it
   std::string received_;
+  std::optional<std::string> corked_;          // The bytes that together() has collected so far.
   Instant last_chunk_ = 0, last_request_ = 0;  // a stream: bytes arrive in order
   std::deque<Pending> outstanding_;
   bool stopping_ = false;

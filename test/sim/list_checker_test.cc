@@ -139,7 +139,6 @@ TEST_CASE("lists: a pipeline keeps its order on each key") {
   CHECK(finding_in({piped({push("x", 1)}), piped({list("x", {})})}) == "cycle: T0 -pipeline x-> T1 -read-write x-> T0");
   CHECK(finding_in({piped({push("x", 1)}), piped({push("x", 2)}), late({list("x", {2, 1})})}) ==
         "cycle: T0 -pipeline x-> T1 -write-write x-> T0");
-  CHECK(kinds_in({piped({push("x", 1)}), piped({push("y", 2)}), early({list("x", {}), list("y", {2})})}).empty());
   CHECK(kinds_in({piped({push("x", 1)}, Outcome::kUnknown), piped({list("x", {})}), late({list("x", {1})})}).empty());
 
   History reads{early({push("x", 1)}), piped({list("x", {1})}), piped({list("x", {})})};
@@ -148,8 +147,35 @@ TEST_CASE("lists: a pipeline keeps its order on each key") {
   CHECK(kinds_in(reads).empty());
 }
 
-TEST_CASE("lists: a script may be overtaken on a key that it does not declare, but overtakes nothing") {
+TEST_CASE("lists: a pipeline keeps its order across keys") {
+  const auto second = [](std::vector<Step> steps) { return Transaction{2, std::move(steps), Outcome::kOk, 1, 9}; };
+  const Transaction both = late({list("x", {1}), list("y", {2})});
+  const History history = GENERATE_COPY(
+      History{piped({push("x", 1)}), piped({push("y", 2)}), second({list("y", {2})}), second({list("x", {})}), both},
+      History{piped({list("y", {2})}), piped({list("x", {})}), second({push("x", 1)}), second({push("y", 2)}), both},
+      History{piped({push("x", 1)}), piped({list("y", {})}), second({push("y", 2)}), second({list("x", {})}), both},
+      History{piped({push("x", 1)}), piped({push("y", 2)}), second({push("y", 3)}), second({push("x", 4)}),
+              late({list("x", {4, 1}), list("y", {2, 3})})});
+  CHECK(kinds_in(history) == Kinds{Kind::kCycle});
+}
+
+TEST_CASE("lists: no write happens behind one that the cluster has failed") {
+  History history{piped({push("x", 1)}, Outcome::kNotApplied), piped({push("y", 2)}), late({list("x", {})})};
+  history[0].pipeline = history[1].pipeline = 1;
+  history[0].error = "-CLUSTERDOWN no leader";
+  CHECK(kinds_in(history) == Kinds{Kind::kBehindFailure});
+  history[0].error = "-MISCONF the disk is full";
+  CHECK(kinds_in(history).empty());
+  history[0].outcome = Outcome::kUnknown;
+  history[0].error = "-INDETERMINATE its leader was lost";
+  CHECK(kinds_in(history) == Kinds{Kind::kBehindFailure});
+  history[2] = late({list("x", {1})});
+  CHECK(kinds_in(history).empty());
+}
+
+TEST_CASE("lists: after READONLY a script may be overtaken on a key that it does not declare, but overtakes nothing") {
   History history{piped({push("x", 1)}), piped({push("x", 2)}), late({list("x", {2, 1})})};
+  history[0].passes_reads = history[1].passes_reads = true;
   history[1].steps[0].declared = false;
   CHECK(kinds_in(history) == Kinds{Kind::kCycle});
   history[0].steps[0].declared = false;

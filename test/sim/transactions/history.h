@@ -18,7 +18,7 @@ struct Step {
   // These two count only if the outcome is kOk.
   std::vector<uint64_t> read = {};
   std::optional<size_t> length = {};  // of the list after the append
-  // False: a script uses the key without naming it, so later commands of its pipeline may overtake it there.
+  // False: a script uses the key without naming it. After READONLY, later commands may overtake it there.
   bool declared = true;
 };
 
@@ -28,8 +28,10 @@ struct Transaction {
   std::vector<Step> steps = {};
   Outcome outcome = Outcome::kUnknown;
   Instant invoked = 0;
-  Instant returned = 0;          // 0: never
-  bool passes_reads = false;     // its reads may overtake earlier reads of its connection, as after READONLY
+  Instant returned = 0;  // 0: never
+  // After READONLY only commands on the same key keep their order, and reads may overtake earlier reads.
+  bool passes_reads = false;
+  uint64_t pipeline = 0;         // Transactions with the same number above 0 have reached their node together.
   std::string form = "command";  // these three are for messages
   std::string node = {};
   std::string error = {};

@@ -50,6 +50,8 @@ class ListChecker {
       if (has_all_acknowledged(*list) && has_true_lengths(*list) && keeps_own_steps(*list)) add_versions(*list);
     }
     add_pipelines();
+    add_connection_order();
+    if (ordered.size() == lists_.size()) find_writes_behind_failures();
     add_real_time();
     for (const DependencyGraph::Cycle& cycle : graph_.cycles(kCyclesMax)) report_cycle(cycle);
     return std::move(anomalies_);
@@ -219,6 +221,51 @@ class ListChecker {
         PipelineEnd unheeded = declared.contains(key) ? PipelineEnd() : end;  // by later transactions
         extend_pipeline(declared.contains(key) ? end : unheeded, transaction, key, is_write);
       }
+    }
+  }
+
+  // As in extend_pipeline(), a read need not follow a write of unknown outcome.
+  void add_connection_order() {
+    std::map<uint64_t, PipelineEnd> ends;
+    for (size_t transaction = 0; transaction < history_.size(); ++transaction) {
+      if (happened_[transaction] && !history_[transaction].passes_reads)
+        extend_pipeline(ends[history_[transaction].connection], transaction, {}, appends(transaction));
+    }
+  }
+
+  bool appends(size_t transaction) const {
+    return std::ranges::any_of(history_[transaction].steps, [](const Step& one) { return one.appended.has_value(); });
+  }
+
+  // True: the transaction has no effect, and the cause is a fault. An error such as MISCONF stops no pipeline, in Redis
+  // neither. An append of unknown outcome is missing only if its list was read after all others.
+  bool was_dropped(size_t transaction, Instant last_write) const {
+    const Transaction& dropped = history_[transaction];
+    if (happened_[transaction] || !appends(transaction)) return false;
+    if (dropped.outcome == Outcome::kNotApplied) return dropped.error.starts_with("-CLUSTERDOWN");
+    const auto is_read_later = [&](const Step& one) {
+      const auto is_later = [&](StepAt at) { return history_[at.transaction].invoked > last_write; };
+      return one.appended && std::ranges::any_of(lists_.at(one.key).reads, is_later);
+    };
+    return dropped.error.starts_with("-INDETERMINATE") && std::ranges::any_of(dropped.steps, is_read_later);
+  }
+
+  void find_writes_behind_failures() {
+    Instant last_write = 0;
+    for (size_t transaction = 0; transaction < history_.size(); ++transaction) {
+      if (appends(transaction)) last_write = std::max(last_write, history_[transaction].returned);
+    }
+    std::map<uint64_t, size_t> dropped;  // by pipeline
+    for (size_t transaction = 0; transaction < history_.size(); ++transaction) {
+      const Transaction& one = history_[transaction];
+      if (one.pipeline == 0 || one.passes_reads) continue;
+      if (was_dropped(transaction, last_write)) dropped.emplace(one.pipeline, transaction);
+      const auto earlier = dropped.find(one.pipeline);
+      if (earlier == dropped.end() || !happened_[transaction] || !appends(transaction)) continue;
+      anomalies_.push_back({Kind::kBehindFailure, "a write has happened behind one that has not\n    " +
+                                                      describe(history_, earlier->second) + "\n    " +
+                                                      describe(history_, transaction)});
+      return;
     }
   }
 

@@ -3,7 +3,8 @@
 // these must have no cycle. Pure.
 //
 // A transaction of unknown outcome has happened if somebody has read one of its elements. Then it has happened wholly,
-// at any time after it was sent. Transactions of one connection on the same key keep their order.
+// at any time after it was sent. The transactions of one connection keep their order, whatever their keys, and no write
+// happens behind one that the cluster has failed.
 #pragma once
 
 #include <cstdint>
@@ -24,6 +25,7 @@ struct Anomaly {
     kIncompatibleOrder,  // of two reads of a key, neither begins with the other
     kWrongLength,        // an element is not where the reply to its append said
     kInternal,           // a transaction contradicts the order of its own steps
+    kBehindFailure,      // a write has happened, although one before it in its pipeline has not
   };
   Kind kind = Kind::kCycle;
   std::string text;  // a line, and one more for each transaction that shows it

@@ -125,19 +125,15 @@ class Lists final : public Activity {
     Random& random = tools_.random;
     if (!client.idle() && (connections_[&client].waiting >= kWaitingMax || random.chance(0.7))) return;
     if (!connect(client)) return;
-    uint64_t group = random.below(groups_.size());
-    for (uint64_t left = random.chance(0.4) ? 1 : random.between(2, 5); left > 0; --left) {
-      type_ == ListType::kString&& random.chance(0.15) ? send_survey(client, group) : send_drawn(client, group);
-      if (random.chance(0.2)) group = random.below(groups_.size());
-    }
+    if (random.chance(0.4)) return send_pipeline(client);
+    pipeline_ = ++last_pipeline_;
+    client.together([&] { send_pipeline(client); });
+    pipeline_ = 0;
   }
 
   void read_everything(SimClient& client) override {
     connections_[&client].number = ++last_connection_;
-    for (const std::string& key : keys_) {
-      const Step step{key};
-      tools_.requests.send(client, command_of(step, type_), Requests::Kind::kRead, begin(client, {step}, kSingle));
-    }
+    for (const std::string& key : keys_) send_single(client, {key});
   }
 
   void judge() override {
@@ -163,13 +159,32 @@ class Lists final : public Activity {
     return client.ask({read_only ? "READONLY" : "PING"}, [](std::string_view) {});
   }
 
-  Step draw_step(uint64_t group) {
+  // Half of the pipelines have only simple commands, which change their range most often without a barrier between.
+  void send_pipeline(SimClient& client) {
+    Random& random = tools_.random;
+    uint64_t group = random.below(groups_.size());
+    const bool is_simple = random.chance(0.5), only_reads = is_simple && random.chance(0.3);
+    for (uint64_t left = random.chance(0.3) ? 1 : random.between(2, is_simple ? 8 : 5); left > 0; --left) {
+      if (is_simple) {
+        send_single(client, draw_step(group, only_reads));
+      } else {
+        type_ == ListType::kString&& random.chance(0.15) ? send_survey(client, group) : send_drawn(client, group);
+      }
+      if (random.chance(0.2)) group = random.below(groups_.size());
+    }
+  }
+
+  void send_single(SimClient& client, const Step& step) {
+    tools_.requests.send(client, command_of(step, type_), kind_of({step}), begin(client, {step}, kSingle));
+  }
+
+  Step draw_step(uint64_t group, bool only_reads = false) {
     Random& random = tools_.random;
     List& list = groups_.at(group).at(random.chance(0.3) ? 0 : random.below(kListsOfGroup));
     if (list.appends == appends_max_) list = {list.number + kListsOfGroup, 0};
     Step step{tools_.keys.in_group(group, type_ == ListType::kString ? "tape" : "list", list.number)};
     keys_.insert(step.key);
-    if (random.chance(0.4)) return step;
+    if (only_reads || random.chance(0.4)) return step;
     ++list.appends;
     step.appended = ++last_element_;
     return step;
@@ -181,8 +196,7 @@ class Lists final : public Activity {
     std::vector<Step> steps(dice < 45 ? 1 : random.between(1, 5));
     for (Step& step : steps) step = draw_step(group);
     const Requests::Kind kind = kind_of(steps);
-    if (dice < 45)
-      return tools_.requests.send(client, command_of(steps[0], type_), kind, begin(client, steps, kSingle));
+    if (dice < 45) return send_single(client, steps[0]);
     if (dice < 70) {
       for (Step& step : steps) step.declared = dice < 57 || random.chance(0.3);
       // With EVAL, a script that only reads is a write that changes nothing.
@@ -236,6 +250,7 @@ class Lists final : public Activity {
                         .steps = steps,
                         .invoked = tools_.world.now(),
                         .passes_reads = connection.read_only,
+                        .pipeline = pipeline_,
                         .form = std::string(form),
                         .node = client.node_address()});
     return [this, &connection, index = history_.size() - 1](Outcome outcome, std::string_view reply) {
@@ -269,7 +284,8 @@ class Lists final : public Activity {
   std::vector<std::array<List, kListsOfGroup>> groups_;
   std::set<std::string> keys_;
   std::map<const SimClient*, Connection> connections_;
-  uint64_t last_element_ = 0, last_connection_ = 0;
+  uint64_t last_element_ = 0, last_connection_ = 0, last_pipeline_ = 0;
+  uint64_t pipeline_ = 0;  // The number of the pipeline that is being collected, or 0.
   History history_;
 };
 }  // namespace
