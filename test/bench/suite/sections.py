@@ -3,7 +3,8 @@ from typing import Callable
 
 from .features import (any_keys, backups, cache, collections, connections, console, documents, failover, feeds, ill_nodes, indexes, job_queues,
                        large_commands, large_node, larger_than_memory, long_scripts, many_ranges, memory, messages, nodes_per_machine,
-                       placement, regions, restores, scripts, security, series, sharding, socket_threads, time_windows, transfer, two_builds, two_zones)
+                       pipelines, placement, regions, restores, scripts, security, series, sharding, socket_threads, time_windows, transfer, two_builds,
+                       two_zones)
 from .results import ETCD, REDIS_7, REDIS_8
 from .run import Run
 from .standard import counts, engine, one_node, three_nodes, uring
@@ -47,6 +48,7 @@ FEATURES = {
     "grown-queue": Section(many_ranges.queue, rounds=3, seconds=4, ranges=16),
     "nodes-per-machine": Section(nodes_per_machine.nodes_per_machine, rounds=3, seconds=1),
     "forwarded": Section(any_keys.forwarded, rounds=3, seconds=1, before=None),
+    "pipelines": Section(pipelines.pipelines, rounds=3, seconds=1, keys=1_000_000, before=None),
     "pipeline-pairs": Section(any_keys.pipeline_pairs, rounds=9, keys=2000),
     "quorum-reads": Section(three_nodes.quorum_reads, rounds=5, seconds=0.5),
     "indexes": Section(indexes.indexes, rounds=3, seconds=1, keys=200_000),
