@@ -16,8 +16,10 @@
 #include "base/trace_id.h"
 #include "base/types.h"
 #include "config/settings/redirect.h"
+#include "server/call/command_call.h"
 #include "server/call/copy_request.h"
 #include "server/call/keyspace_choices.h"
+#include "server/call/lane.h"
 #include "server/commands/command.h"
 #include "server/commands/consistency.h"
 
@@ -40,6 +42,13 @@ struct ReplySlot {
   Instant* served_at = nullptr;  // A reply at once may bring its time along, which saves a look at the clock.
   bool no_touch = false;         // See ReplyTarget.
   bool follows_map = false;      // See ReplyTarget.
+
+  ReplyTarget target() const {
+    return {{ReplyAddress::Kind::kSession, {}, session, sequence}, consistency, false, no_touch, trace, 0, follows_map};
+  }
+  static ReplySlot of(const ReplyTarget& target) {
+    return {target.id, target.sequence, target.consistency, target.trace, nullptr, target.no_touch, target.follows_map};
+  }
 };
 
 // As the slot of a KeyPlace: the keys may be in any ranges of the keyspace, and the command runs as a transaction.
@@ -87,6 +96,16 @@ class CommandSink {
   // of one session for one range are run in call order.
   virtual bool execute(const CommandSpec& spec, Argv argv, KeyPlace place, ReplySlot where, int proto,
                        RespWriter& reply) = 0;
+  // Runs consecutive commands of one session and keyspace as one transaction, in which each has its own reply. If they
+  // cannot run together, they come back through Session::take_back_run(). Requires: runs_across_ranges().
+  virtual void execute_run(std::vector<OwnedCommand> /*run*/) {}  // NOLINT(performance-unnecessary-value-param)
+  // Returns the lane of a command on this place. For `key` see ordering_key().
+  virtual Lane lane_of(KeyPlace /*place*/, std::string_view /*key*/) const {
+    return {.kind = Lane::Kind::kRange, .has_all_keys = true};
+  }
+  // Whether a command of the session for this range has not been evaluated yet.
+  virtual bool has_waiting_command(uint64_t /*session*/, RangeId /*range*/) { return false; }
+  virtual bool has_leader(RangeId /*range*/) { return true; }  // As far as this node knows.
   // Hints that commands which are executed next read these keys, of these slots: on leaders, or on any replica.
   virtual void expect(KeyspaceId /*keyspace*/, Argv /*keys*/, std::span<const uint16_t> /*slots*/,
                       bool /*on_followers*/) {}

@@ -24,6 +24,7 @@ constexpr auto kGatedFeatures = std::to_array<GatedFeature>({
     {kLastingTokensLevel,
      "a range remembers through restarts for how long it was down, and keeps its tokens that much longer"},
     {kStoredReceiptsLevel, "the outcome of a write in doubt is found after restarts, snapshots and merges"},
+    {kPipelineRunsLevel, "pipelines over several ranges share commits, and their GETs take no locks"},
     {kStoredSettingsLevel, "[cluster settings](../operating/configuration.md#change-a-running-cluster) are stored"},
     {kGeneratedSecretLevel, "a password also closes the peer port of nodes without `peer.secret`"},
     {kClusterPauseLevel, "CLIENT PAUSE pauses the cluster"},

@@ -44,7 +44,7 @@ inline constexpr auto kConnectionCommands = std::to_array<CommandSpec>({
 
 inline constexpr auto kConsistencyCommands = std::to_array<CommandSpec>({
     {.name = "CAIRN.CONSISTENCY", .arity = -1, .flags = kNoScript | kFast | kNeedsRules, .categories = kAclFast | kAclConnection, .session = SessionCommand::kOther,
-     .arguments = "[levels={level [write_level]}]", .summary = "Chooses the consistency of this connection, or shows it", .since = "7.0.0",
+     .arguments = "[choice=(levels={level [write_level]}|ORDER order=(CONNECTION|KEY))]", .summary = "Chooses the consistency of this connection, or shows it", .since = "7.0.0",
      .differs = "Not in Redis. [Consistency](../using/consistency.md)"},
     {.name = "CAIRN.WITH", .arity = -3, .flags = kNoScript, .categories = kAclSlow | kAclConnection, .session = SessionCommand::kWith,
      .arguments = "level command [arg]...", .summary = "Runs one command with another consistency", .since = "7.0.0",

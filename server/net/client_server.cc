@@ -36,7 +36,9 @@ constexpr size_t kUnawaitedMax = 16 * 1024;  // Larger output is freed as soon a
 
 struct ClientServer::Connection {
   Connection(uint64_t id, CommandSink& sink, SessionOptions options)
-      : fd(options.fd), session(id, sink, std::move(options)) {}
+      : fd(options.fd), session(id, sink, std::move(options)) {
+    session.watch_unread_input(readable);
+  }
 
   const int fd;  // `socket` owns it. It stays open as long as `socket` exists, also on a socket thread.
   Session session;

@@ -7,6 +7,8 @@
 #include "base/assert.h"
 #include "base/plant.h"
 #include "server/call/command_sink.h"
+#include "server/call/outcome.h"
+#include "server/call/transaction_steps.h"
 #include "server/commands/databases.h"
 #include "server/commands/eviction.h"
 #include "server/replica/evaluation/detached_command.h"
@@ -339,6 +341,9 @@ void CommandRunner::resume_waiting_for_log() {
 void CommandRunner::reply_and_finish(WaitingCommand& waiting, std::string_view reply) {
   CAIRN_ASSERT_MSG(!waiting.proposed, "the reply gate answers this command too");
   const uint64_t id = waiting.id;
+  if (outcome_of(reply) == Outcome::kNotApplied && waiting.command.target().session() != 0 &&
+      !is_transaction_step(*waiting.command.spec()))
+    hand_back_commands_behind(waiting);
   replica_.replies.deliver(ReplyTarget(waiting.command.target()), reply);
   // The receiver may have run a command that ended the leadership.
   if (WaitingCommand* answered = queues_.find(id)) remove_command_and_run_next(*answered);

@@ -48,6 +48,7 @@ class CommandRunner {
   Replica::Backlog backlog() const;
   std::string waiting_text() const;
 
+  bool has_waiting_command(uint64_t session) const { return queues_.has_command_of_local_session(session); }
   bool has_ready() const { return queues_.any_ready(); }  // True: some waiting command may be able to run.
   void send_queue_keepalives();    // Tells other nodes, once a second, that their commands still wait here.
   void continue_waiting_work();    // Continues the work that has waited for the end of the event loop's iteration.
@@ -61,8 +62,8 @@ class CommandRunner {
   // space for deletions.
   bool log_is_full() const;
 
-  // The functions from here to send_back() are in command_runner_evaluation.cc. Their `waiting` is null for a command
-  // that has not had to wait.
+  // The functions from here to hand_back_commands_behind() are in command_runner_evaluation.cc. Their `waiting` is null
+  // for a command that has not had to wait.
   void begin_turn();
   // Returns the batch for the next log entry. No command sees the rows that are added to it directly.
   storage::WriteBatch& open_batch();
@@ -74,6 +75,8 @@ class CommandRunner {
   // Sends a script that uses keys outside of its slot back to the client's node, to run as a transaction (leaving.h).
   // `reply` already says so, and gets the command appended.
   void send_back(const CommandCall& call, std::string& reply, const WaitingCommand* waiting);
+  // Returns the later commands of the connection to its node, which has to learn first why `waiting` has not run.
+  void hand_back_commands_behind(const WaitingCommand& waiting);
 
   // True: a FLUSHDB, a SWAPDB or another command has outdated what the waiting command has read or written so far.
   bool is_evaluation_outdated(const WaitingCommand& waiting) const;

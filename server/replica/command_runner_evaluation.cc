@@ -113,8 +113,8 @@ ReplyDelivery CommandRunner::execute(const CommandCall& call, RespWriter& reply)
   const bool runs_long = background_.is_too_large_for_loop(call);
   // 4. A command waits for the locks of a transaction across ranges, a consistent snapshot or a long script.
   const bool locked = participant_.holds_back(call, nullptr);
-  // 5. A command waits behind any waiting command that shares a key with it. If the queues are full, a command
-  // that has to wait for any of the reasons 1 to 5 gets BUSY instead.
+  // 5. A command waits behind any waiting command that shares a key or the connection with it. If the queues are full,
+  // a command that has to wait for any of the reasons 1 to 5 gets BUSY instead.
   if (log_full || throttled || runs_long || locked || queues_.conflicts(call))
     return defer(call, reply, {.log_full = log_full, .throttled = throttled, .runs_long = runs_long, .locked = locked});
   // 6. The command runs, unless evaluate_at() in commands/databases.cc refuses it for `maxmemory` or an import.
@@ -142,6 +142,8 @@ ReplyDelivery CommandRunner::defer(const CommandCall& call, RespWriter& reply, O
     replica_.metrics.writes_held.add_owned();
   } else if (runs_long || locked) {
     start_again(*waiting);  // run_one() passes it to a background thread, or to the queue for locks.
+  } else {
+    fetcher_.read_ahead(call);
   }
   return ReplyDelivery::kDeferred;
 }
@@ -294,16 +296,19 @@ ReplyDelivery CommandRunner::conclude(const CommandCall& call, RespWriter& reply
   return ReplyDelivery::kDeferred;
 }
 
-// The later commands of its connection that share a key with it have waited behind it. All that still wait go back too.
 void CommandRunner::send_back(const CommandCall& call, std::string& reply, const WaitingCommand* waiting) {
   append_leaving_call(reply, call);
-  if (waiting == nullptr && call.target.kind == ReplyTarget::Kind::kSession) return;
-  replica_.replies.hold_behind(call.target, replica_.range);
-  if (waiting == nullptr) return;
+  if (waiting != nullptr) return hand_back_commands_behind(*waiting);
+  if (call.target.kind != ReplyTarget::Kind::kSession) replica_.replies.hold_behind(call.target, replica_.range);
+}
+
+void CommandRunner::hand_back_commands_behind(const WaitingCommand& waiting) {
+  const ReplyTarget first = waiting.command.target();
+  replica_.replies.hold_behind(first, replica_.range);
   std::vector<uint64_t> later;
-  for (auto at = queues_.all().upper_bound(waiting->id); at != queues_.all().end(); ++at) {
+  for (auto at = queues_.all().upper_bound(waiting.id); at != queues_.all().end(); ++at) {
     const ReplyTarget& target = at->second.command.target();
-    if (target.node == call.target.node && target.session() == call.target.session() && !at->second.proposed)
+    if (target.node == first.node && target.session() == first.session() && !at->second.proposed)
       later.push_back(at->first);
   }
   std::vector<OwnedCommand> commands;

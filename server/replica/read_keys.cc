@@ -13,9 +13,9 @@ constexpr std::string_view kReadKeysAnswerTag = "+";
 // The words are the name, the first key, the header, and the other keys. The first key routes the command.
 constexpr size_t kReadKeysHeaderWord = 2;
 
-const std::array<const CommandSpec*, 3>& key_command_specs() {
+const std::array<const CommandSpec*, 4>& key_command_specs() {
   static const std::array kSpecs{find_client_or_internal_command("MGET"), find_client_or_internal_command("EXISTS"),
-                                 find_client_or_internal_command("TOUCH")};
+                                 find_client_or_internal_command("TOUCH"), find_client_or_internal_command("GET")};
   return kSpecs;
 }
 
@@ -68,7 +68,7 @@ std::optional<ReadKeysRequest> ReadKeysRequest::decode(Argv argv) {
     return std::nullopt;
   request.commands.reserve(count);
   while (!in.at_end()) {
-    if (request.commands.emplace_back(static_cast<KeyCommand>(in.u8())) > KeyCommand::kTouch) return std::nullopt;
+    if (request.commands.emplace_back(static_cast<KeyCommand>(in.u8())) > KeyCommand::kGet) return std::nullopt;
   }
   request.keys.assign(argv.begin() + kReadKeysHeaderWord, argv.end());
   request.keys.front() = argv[1];
@@ -103,8 +103,9 @@ ReadKeysAnswer ReadKeysAnswer::decode(std::string_view reply) {
 
 // The u32 takes the place of "*1\r\n", ":1\r\n" or ":0\r\n".
 bool convert_reply_to_value(KeyCommand command, std::string& values, size_t start) {
+  if (command == KeyCommand::kGet && values[start] != '-') values.insert(start, "*1\r\n");
   const std::string_view reply = std::string_view(values).substr(start);
-  const bool has_element = command == KeyCommand::kMget;
+  const bool has_element = returns_value(command);
   if (has_element ? !reply.starts_with("*1\r\n") : reply != ":1\r\n" && reply != ":0\r\n") return false;
   const size_t number = has_element ? reply.size() - sizeof(uint32_t) : static_cast<size_t>(reply[1] - '0');
   write_fixed(&values[start], static_cast<uint32_t>(number));
@@ -115,7 +116,7 @@ bool take_value(KeyCommand command, std::string_view& values, std::string& eleme
   if (values.size() < sizeof(uint32_t)) return false;
   const auto number = get_fixed<uint32_t>(values.data());
   values.remove_prefix(sizeof(uint32_t));
-  if (command != KeyCommand::kMget) {
+  if (!returns_value(command)) {
     found += number;
     return number <= 1;
   }

@@ -16,7 +16,8 @@ namespace cairn::server {
 inline constexpr size_t kUnlockedKeysMax = 16'384, kUnlockedKeyBytesMax = 1U << 20U, kUnlockedValueBytesMax = 8U << 20U;
 
 // The command that asks for a key. The numbers are part of the peer protocol.
-enum class KeyCommand : uint8_t { kMget, kExists, kTouch };
+enum class KeyCommand : uint8_t { kMget, kExists, kTouch, kGet };
+inline bool returns_value(KeyCommand command) { return command == KeyCommand::kMget || command == KeyCommand::kGet; }
 std::optional<KeyCommand> key_command_of(const CommandSpec& spec);
 const CommandSpec& spec_of(KeyCommand command);
 
@@ -63,8 +64,8 @@ struct ReadKeysAnswer {
   uint64_t time_ms = 0;      // The time by which the keys have expired or not.
   KeyLookups lookups = {};
   std::vector<ReadMark> marks = {};
-  // Each key has a u32. For MGET that is the size of its RESP element, which follows. Otherwise it is 1 if the key
-  // exists, and 0 if not.
+  // Each key has a u32. For MGET and GET that is the size of its RESP element, which follows. Otherwise it is 1 if the
+  // key exists, and 0 if not.
   std::string values = {};
 
   std::string encode() const;
@@ -75,7 +76,7 @@ struct ReadKeysAnswer {
 // ReadKeysAnswer::values. False: the reply is an error.
 bool convert_reply_to_value(KeyCommand command, std::string& values, size_t start);
 
-// Takes the first value out of `values`. It appends the element of an MGET to `elements`, and otherwise adds to
+// Takes the first value out of `values`. It appends the element of an MGET or GET to `elements`, and otherwise adds to
 // `found`. False: `values` is malformed.
 bool take_value(KeyCommand command, std::string_view& values, std::string& elements, int64_t& found);
 

@@ -93,6 +93,10 @@ void Replica::end_turn(bool gather) {
 
 bool Replica::has_unproposed() const { return leadership_ && leadership_->batches().has_open(); }
 
+bool Replica::has_waiting_command(uint64_t session) const {
+  return leadership_ && leadership_->runner().has_waiting_command(session);
+}
+
 bool Replica::expire_due(size_t keys_max) {
   return leadership_ && leadership_->runner().expiry().delete_due_keys(keys_max);
 }

@@ -53,6 +53,7 @@ class Replica final : private LogDriverOwner {
   // Its log is its own, and it leads that (server/ranges/convergent).
   bool convergent() const { return state_.convergent(); }
   void set_gate(const AckGate& gate);
+  Durability durability() const { return log_.rule().mode; }
   Retention retention() const { return state_.retention; }
   void set_retention(Retention retention) {
     state_.retention = retention;
@@ -89,7 +90,8 @@ class Replica final : private LogDriverOwner {
   // Proposes what was evaluated, unless it shall `gather` more, and asks for the read round that this turn needs.
   void end_turn(bool gather);
   bool has_unproposed() const;
-  void round_done(uint64_t round);  // A quorum has confirmed this read round.
+  bool has_waiting_command(uint64_t session) const;  // Whether one of this node's session is queued at the leader.
+  void round_done(uint64_t round);                   // A quorum has confirmed this read round.
   // The term that this replica may confirm to a leader. None: it may have forgotten votes, or has no leader but itself.
   std::optional<Term> witnessed_term() const {
     return core().suspect() || convergent() || blank() ? std::nullopt : std::optional(core().term());

@@ -5,6 +5,7 @@
 #include "base/assert.h"
 #include "server/replica/command_runner.h"
 #include "server/resp/messages.h"
+#include "sharding/key_encoding.h"
 
 namespace cairn::server {
 namespace {
@@ -16,6 +17,7 @@ constexpr std::string_view kTooManyFetches =
     "-ERR the command has had to wait for the disk 10000 times; nothing was changed; ask for less\r\n";
 // Limits concurrent page reads, because each may return 32 MiB of strings or a whole hash.
 constexpr size_t kPageFetchesMax = 16;
+constexpr size_t kFetchesAheadMax = 128;
 // A command always gets this much memory, even above the budget, so that every value can be read.
 constexpr uint64_t kFetchedBytesGranted = 80U << 20;
 }  // namespace
@@ -30,6 +32,18 @@ void RowFetcher::start(WaitingCommand& waiting) {
   runner_.batches().after(barrier, [this, id = waiting.id, request = std::move(request)]() mutable {
     start_or_queue_fetch(id, std::move(request));
   });
+}
+
+void RowFetcher::read_ahead(const CommandCall& call) {
+  if (row_fetches_ == 0 || row_fetches_ >= kFetchesAheadMax || call.spec->first_key != 1 ||
+      is_internal(call.spec->name) || call.argv.size() < 2)
+    return;
+  std::string row_key;
+  sharding::append_meta_key(row_key, call.place.keyspace, call.place.slot, call.argv[1]);
+  if (replica_.tablet.get(row_key).state != storage::Lookup::State::kNeedsDisk) return;
+  ++row_fetches_;
+  replica_.tablet.fetch({{std::move(row_key)}, {}, nullptr},
+                        life_.guard([this](const Result<storage::FetchResult>& /*result*/) { --row_fetches_; }));
 }
 
 void RowFetcher::start_or_queue_fetch(uint64_t id, storage::FetchRequest request) {
@@ -50,11 +64,13 @@ void RowFetcher::start_or_queue_fetch(uint64_t id, storage::FetchRequest request
 
 void RowFetcher::read_from_disk(uint64_t id, storage::FetchRequest request, MemoryReservation memory) {
   replica_.metrics.row_fetches.add_owned();
+  ++row_fetches_;
   storage::FetchRequest asked{request.rows, request.prefixes, nullptr};
   auto done = life_.guard(
       [this, id, asked = std::move(asked), memory = std::move(memory)](Result<storage::FetchResult> result) mutable {
         const bool pages = !asked.prefixes.empty();
         memory = {};
+        --row_fetches_;
         if (WaitingCommand* waiting = queues_.find(id))
           restart_with_fetched_rows(*waiting, std::move(asked), std::move(result));
         if (!pages || runner_.ended()) return;

@@ -17,7 +17,7 @@ uint64_t UnlockedReads::begin() {
 
 bool UnlockedReads::is_blocked(const CommandCall& call) const {
   // EXISTS waits for all locks and queued commands, or it could see a list that a blocked client is about to empty.
-  if (call.spec != &spec_of(KeyCommand::kMget))
+  if (call.spec != &spec_of(KeyCommand::kMget) && call.spec != &spec_of(KeyCommand::kGet))
     return queues_.conflicts(call) || runner_.participant().holds_back(call, nullptr);
   // The effects of a long command are not among the pending writes, so they are visible only once they are applied.
   const auto is_proposed = [](const auto& waiting) { return waiting.second.proposed; };

@@ -15,7 +15,7 @@
 #include "server/ranges/convergent/convergent_ranges.h"
 #include "server/ranges/ranges.h"
 #include "server/replica/replica.h"
-#include "server/session/hub.h"
+#include "server/session/session.h"
 
 namespace cairn::server {
 namespace {
@@ -174,6 +174,23 @@ Duration RangeRouter::wait_for_outcome() const { return node_.options.wait_for_o
 void RangeRouter::hold_behind(const ReplyTarget& script, RangeId range) {
   if (script.kind == ReplyTarget::Kind::kPeer) peer_commands_.refuse_behind(script, range);
   if (script.kind == ReplyTarget::Kind::kSession && awaited(script)) forwarding_.connections().hold_behind(script);
+}
+
+bool RangeRouter::try_return_to_session(const OwnedCommand& command, bool has_moved) {
+  const ReplyTarget& target = command.target();
+  Session* session = target.kind == ReplyTarget::Kind::kSession ? hub_.find(target.id) : nullptr;
+  if (session == nullptr || !session->try_take_back(command, has_moved)) return false;
+  go_on_with_queued_later(target.id);
+  return true;
+}
+
+void RangeRouter::go_on_with_queued_later(uint64_t session) {
+  loop_.run_later([this, session] {
+    Session* found = hub_.find(session);
+    if (found == nullptr) return;
+    found->go_on_with_queued();
+    hub_.notify_owner(session);
+  });
 }
 
 std::optional<KnownLog> RangeRouter::known_log(RangeId range) {

@@ -61,6 +61,9 @@ class RangeRouter final : DataPlanePart, public ReplicaReplies, private Forwardi
   std::optional<KnownLog> known_log(RangeId range) override;
   void learn_log(const KnownLogFrame& log) { known_logs_[log.range] = {log.term, log.commit}; }
 
+  bool try_return_to_session(const OwnedCommand& command, bool has_moved) override;
+  void go_on_with_queued_later(uint64_t session);  // The session has taken commands back.
+
   ReplyAddress register_reply_callback(ReplyDone done);
   bool awaited(const ReplyAddress& address) const;  // False: the address names a connection that is gone.
   void deliver(const ReplyTarget& target, std::string_view reply) override;

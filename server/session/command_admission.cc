@@ -125,7 +125,8 @@ auto CommandAdmission::check(IncomingCommand& incoming) -> Verdict {
   if (verdict == kRun) verdict = check_database_has_keyspace(incoming);
   if (verdict == kRun) verdict = check_keys_are_not_switching(incoming);
   if (verdict == kRun) verdict = begin_trace_or_refuse(incoming);
-  return verdict == kRun ? check_syntax_and_permissions(incoming) : verdict;
+  if (verdict == kRun) verdict = check_syntax_and_permissions(incoming);
+  return verdict == kRun ? check_pipeline_has_not_failed(*incoming.command.spec, input_.consumed()) : verdict;
 }
 
 // None of these checks waits.
@@ -150,6 +151,7 @@ auto CommandAdmission::recheck_held_command(const Barrier& held) -> Verdict {
   const Verdict users = hub_.users.in_doubt() ? check_users_are_current({held.spec, nullptr, {}}) : kRun;
   if (users == kWait) return kWait;
   if (check_client_still_waits() == kRefuse || users == kRefuse) return kRefuse;
+  if (check_pipeline_has_not_failed(*held.spec, input_.consumed() - 1) == kRefuse) return kRefuse;
   if (!client_.login.restricted) return kRun;
   std::vector<std::string_view> argv(held.words.begin(), held.words.end());
   if (argv.empty()) argv.push_back(held.spec->name);  // A held EXEC has no words.
@@ -165,6 +167,18 @@ auto CommandAdmission::recheck_held_command(const Barrier& held) -> Verdict {
   }
   sender_.set_prefixes({});  // Those of the previous command must not influence where this one would run.
   return sender_.barrier() != Barrier::Kind::kAcross || sender_.may_pipeline_behind_cross_range(command) ? kRun : kWait;
+}
+
+// Commands about the connection still run, and a transaction is refused at its EXEC. `offset` is that of a byte of the
+// command in the connection's input.
+[[gnu::always_inline]] inline auto CommandAdmission::check_pipeline_has_not_failed(const CommandSpec& spec,
+                                                                                   uint64_t offset) -> Verdict {
+  if (!sender_.order().failure().refuses_input_at(offset)) [[likely]]
+    return kRun;
+  const bool uses_data = client_.transaction.open()
+                             ? spec.session == SessionCommand::kExec || is_once(spec)
+                             : spec.place != CommandPlace::kConnection || (spec.flags & kWrite) != 0 || is_once(spec);
+  return uses_data ? record_refusal(kUnavailable, sender_.order().failure().refusal()) : kRun;
 }
 
 // Takes the prefixes off the command. A trace captures the connection's output, so it waits for all earlier replies.

@@ -87,6 +87,7 @@ class CommandAdmission {
   using enum Refusal::Cause;
 
   Verdict check_pipeline_order(const Invocation& command);
+  Verdict check_pipeline_has_not_failed(const CommandSpec& spec, uint64_t offset);
   Verdict strip_prefixes_or_wait(IncomingCommand& incoming);
   Verdict check_command_exists(IncomingCommand& incoming);
   Verdict check_client_still_waits();

@@ -68,6 +68,7 @@ bool CommandDispatcher::handle(const Invocation& parsed, size_t input_bytes) {
   IncomingCommand incoming(parsed, input_bytes);
   const Verdict verdict = admission_.check(incoming);
   if (verdict == Verdict::kWait) return false;
+  sender_.order().note_command_bytes(input_bytes);
   // Whoever keeps a large command beyond this call shares its buffer instead of copying it.
   std::shared_ptr<LongCommand>& shared = hub_.long_command;
   if (parser_.long_command()) shared = parser_.long_command();
@@ -92,7 +93,8 @@ bool CommandDispatcher::handle_held() {
   scatter_.cancel();
   const bool was_exec = client_.transaction.open();
   if (was_exec) client_.transaction.end();
-  sender_.answer_error(std::string(was_exec ? kExecDiscarded : "") + admission_.take_refusal().error);
+  const std::string error = admission_.take_refusal().error;
+  sender_.answer_error(std::string(was_exec && error != kBehindFailure ? kExecDiscarded : "") + error);
   return true;
 }
 

@@ -8,6 +8,7 @@
 #include "server/commands/leaving.h"
 #include "server/commands/messages/publish.h"
 #include "server/commands/once.h"
+#include "server/resp/messages.h"
 #include "server/resp/script_error.h"
 #include "server/session/connection_commands.h"
 
@@ -16,7 +17,9 @@ namespace cairn::server {
 bool CommandSender::deliver(uint64_t sequence, std::string_view bytes, Instant at) {
   const bool leaves = leaves_slot(bytes);
   if (leaves) queue_script_for_cross_range_retry(sequence, bytes);
+  if (bytes.starts_with('-')) order_.note_error(sequence, bytes);
   const bool complete = leaves || deliver_to_reply_slot(sequence, bytes, at);
+  order_.follow_failure();
   if (!leaving_.empty()) retry_script_across_ranges();
   if (traced_.id() != 0) [[unlikely]]
     traced_.end_if_answered();
@@ -52,8 +55,11 @@ void CommandSender::answer_error(std::string_view text) {
   RespWriter reply(replies_.immediate(), client_.proto);
   const size_t start = reply.size();
   reply.error(text);
-  accounts_.refused(std::string_view(reply.buffer()).substr(start));
+  const std::string_view error = std::string_view(reply.buffer()).substr(start);
+  accounts_.refused(error);
+  order_.note_refusal(error);
   replies_.settle();
+  order_.follow_failure();
 }
 
 void CommandSender::refuse(std::string_view error) {
@@ -131,6 +137,43 @@ void CommandSender::track_reads_for_client_caching(const CommandSpec& spec, Argv
   }
 }
 
+[[gnu::always_inline]] inline bool CommandSender::execute_in_order(const CommandSpec& spec, Argv argv, KeyPlace place,
+                                                                   const ReplySlot& where, RespWriter& reply) {
+  if (order_.try_start(spec, argv, place, where)) return sink_.execute(spec, argv, place, where, client_.proto, reply);
+  order_.enqueue({&spec, argv, place, static_cast<uint8_t>(client_.proto), where.target(), &hub_.long_command});
+  return false;
+}
+
+void CommandSender::start_queued_commands() {
+  constexpr size_t kStepsAtOnce = 2 * PipelineOrder::kRunCommandsMax;
+  std::vector<std::string_view> argv;
+  std::string reply;
+  for (size_t steps = 0; steps < kStepsAtOnce && order_.has_step(); ++steps) {
+    PipelineOrder::Step step = order_.take_step();
+    if (!step.run.empty()) {
+      sink_.execute_run(std::move(step.run));
+    } else if (!step.refusal.empty()) {
+      deliver(step.command.target().sequence, error_reply(step.refusal));
+    } else if (step.command) {
+      execute_queued(step.command, argv, reply);
+    }
+  }
+}
+
+// `argv` and `reply` are only buffers.
+void CommandSender::execute_queued(const OwnedCommand& command, std::vector<std::string_view>& argv,
+                                   std::string& reply) {
+  CommandCall call = command.call(argv);
+  if (call.place.needs_all_keys && !sink_.has_sole_range(call.place.keyspace))
+    call.place = {call.place.keyspace, kAcrossRanges};
+  if (call.whole != nullptr) hub_.long_command = *call.whole;
+  reply.clear();
+  RespWriter writer(reply, call.proto);
+  const bool replied = sink_.execute(*call.spec, call.argv, call.place, ReplySlot::of(call.target), call.proto, writer);
+  if (call.whole != nullptr) hub_.long_command.reset();
+  if (replied) deliver(call.target.sequence, reply);
+}
+
 void CommandSender::hand_over(const CommandSpec& spec, Argv argv, KeyPlace place, uint64_t sequence,
                               const Account& account) {
   if (spec.flags & kWrite) note_written(place);
@@ -143,7 +186,7 @@ void CommandSender::hand_over(const CommandSpec& spec, Argv argv, KeyPlace place
   RespWriter reply(target, client_.proto);
   Instant served_at = 0;
   const bool replied =
-      sink_.execute(spec, argv, place, reply_slot_with_consistency(spec, sequence, &served_at), client_.proto, reply);
+      execute_in_order(spec, argv, place, reply_slot_with_consistency(spec, sequence, &served_at), reply);
   const bool leaves = replied && leaves_slot(std::string_view(target).substr(start));
   if (!replied || leaves) {
     if (leaves) queue_script_for_cross_range_retry(sequence, std::string_view(target).substr(start));
@@ -152,17 +195,20 @@ void CommandSender::hand_over(const CommandSpec& spec, Argv argv, KeyPlace place
     if (replies_.is_open(sequence)) {
       target.resize(start);
       if (account.spec != nullptr) {
-        accounts_.answered_later(
-            account, replies_.trace(sequence),
-            (spec.flags & kWrite) != 0 && !leaves && place.slot != kAcrossRanges && sink_.leads_here(place), served_at);
+        const bool commits = (spec.flags & kWrite) != 0 && !leaves && place.slot != kAcrossRanges &&
+                             !order_.has_queued() && sink_.leads_here(place);
+        accounts_.answered_later(account, replies_.trace(sequence), commits, served_at);
       }
     }
     if (leaves) retry_script_across_ranges();
     return;
   }
   if (account.spec != nullptr) accounts_.answered(account, std::string_view(target).substr(start), served_at);
+  const bool is_error = target.size() > start && target[start] == '-';
+  if (is_error) order_.note_error(sequence, std::string_view(target).substr(start));
   remove_script_mark(target, start);
   replies_.finish(sequence);
+  if (is_error) order_.follow_failure();
 }
 
 uint64_t CommandSender::open_reply_slot(const CommandSpec& spec, Argv argv, KeyspaceId keyspace) {
@@ -183,8 +229,7 @@ void CommandSender::send_rewritten(const CommandSpec& spec, Argv argv, KeyPlace 
   track_reads_for_client_caching(spec, argv, sequence);
   std::string bytes;
   RespWriter reply(bytes, client_.proto);
-  const bool replied =
-      sink_.execute(spec, argv, place, reply_slot_with_consistency(spec, sequence), client_.proto, reply);
+  const bool replied = execute_in_order(spec, argv, place, reply_slot_with_consistency(spec, sequence), reply);
   if (replies_.is_open(sequence)) accounts_.answered_later(account, replies_.trace(sequence));
   if (replied) deliver(sequence, bytes);
 }

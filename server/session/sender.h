@@ -5,6 +5,7 @@
 
 #include "server/session/accounting.h"
 #include "server/session/connection/key_locator.h"
+#include "server/session/pipeline_order.h"
 #include "server/session/traced_command.h"
 
 namespace cairn::server {
@@ -46,23 +47,28 @@ struct CommandPrefixes {
 
 // Takes the commands that a Session has admitted. It opens a slot for each in the ReplyQueue, and answers the command
 // itself, redirects the client, or hands the command to the CommandSink.
-// Invariant: the commands of a connection take effect in their order. A command whose order the ranges cannot keep by
-// themselves raises the Barrier.
+// Invariant: the commands of a connection take effect in their order. A command on the keys of one range passes the
+// PipelineOrder, and any other command on data raises the Barrier.
 // Thread safety: none; part of its session.
 class CommandSender {
  public:
-  CommandSender(const Session& session, ClientState& client, CommandSink& sink, ReplyQueue& replies,
-                CommandAccounting& accounts)
+  CommandSender(const Session& session, ClientState& client, CommandSink& sink, const InputBuffer& input,
+                ReplyQueue& replies, CommandAccounting& accounts)
       : session_(session),
         client_(client),
         sink_(sink),
         hub_(sink.hub()),
         replies_(replies),
         accounts_(accounts),
-        places_(client, sink, hub_.keyspaces) {}
+        places_(client, sink, hub_.keyspaces),
+        order_(client, sink, input, replies, places_) {}
 
   const KeyLocator& places() const { return places_; }
   KeyLocator& places() { return places_; }
+  PipelineOrder& order() { return order_; }
+  const PipelineOrder& order() const { return order_; }
+  // Starts commands that have waited for earlier ones, but only so many that other connections get their turn.
+  void start_queued_commands();
   Barrier::Kind barrier() const { return barrier_.kind; }
   const Barrier& waiting() const { return barrier_; }
   Barrier lift_barrier() { return std::exchange(barrier_, {}); }
@@ -127,6 +133,9 @@ class CommandSender {
   void track_reads_for_client_caching(const CommandSpec& spec, Argv argv, uint64_t sequence);
   std::optional<std::string> resend_script_to_named_slot(std::vector<std::string>& script, KeyPlace place,
                                                          uint64_t sequence, std::string_view reply);
+  // Does what CommandSink::execute() does, but only when it is the command's turn.
+  bool execute_in_order(const CommandSpec& spec, Argv argv, KeyPlace place, const ReplySlot& where, RespWriter& reply);
+  void execute_queued(const OwnedCommand& command, std::vector<std::string_view>& argv, std::string& reply);
   bool deliver_to_reply_slot(uint64_t sequence, std::string_view bytes, Instant at);
   void note_written(KeyPlace place) {
     place.slot == kAcrossRanges || place.needs_all_keys ? written_.add_all(place.keyspace) : written_.add(place);
@@ -141,6 +150,7 @@ class CommandSender {
   ReplyQueue& replies_;
   CommandAccounting& accounts_;
   KeyLocator places_;
+  PipelineOrder order_;
   Barrier barrier_;
   CommandPrefixes prefixes_;
   TracedCommand traced_{client_, hub_, replies_};

@@ -63,6 +63,7 @@ bool CommandSender::set_barrier_or_hold(const CommandSpec& spec, Argv argv) {
     barrier_ = {Barrier::Kind::kHeld, &spec, {argv.begin(), argv.end()}};
     return false;
   }
+  order_.close_lane();
   barrier_.kind = spec.form == CommandForm::kScan ? Barrier::Kind::kScans : Barrier::Kind::kAlone;
   return true;
 }

@@ -166,6 +166,7 @@ void CommandSender::queue_script_for_cross_range_retry(uint64_t sequence, std::s
   Decoder in(reply.substr(1));
   hub_.cross_slot_scripts.left(in.u64());
   leaving_[sequence] = in.rest();
+  order_.close_lane();
   await_replies();
 }
 
@@ -182,6 +183,8 @@ void CommandSender::retry_script_across_ranges() {
       read_words(in.rest(), words) && !words.empty() ? find_client_or_internal_command(words[0]) : nullptr;
   if (spec == nullptr) {
     reply.error("ERR internal error: the script could not be read");
+  } else if (order_.failure().refuses_sequence(script.key())) {
+    reply.error(order_.failure().refusal());
   } else {
     note_written(place);
     if (!sink_.execute(*spec, words, place, where, reply.proto(), reply)) return;

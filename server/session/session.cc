@@ -20,7 +20,7 @@ Session::Session(uint64_t id, CommandSink& sink, SessionOptions options)
       input_(hub_.input_memory),
       accounts_(client_, sink, options_.stats, options_.limits.slice),
       replies_(output_.tail(), accounts_),
-      sender_(*this, client_, sink, replies_, accounts_),
+      sender_(*this, client_, sink, input_, replies_, accounts_),
       scatter_(sender_, sink, replies_, accounts_),
       transactions_(client_, sink, sender_, replies_, accounts_, options_.limits.parser.command_bytes_max),
       upload_(id, sink, parser_, input_, hub_.slow_uploads.bytes, hub_.slow_uploads.bytes_max),
@@ -61,6 +61,7 @@ void Session::on_input(std::string_view bytes) {
 void Session::input_filled(size_t bytes) {
   input_.filled(bytes);
   if (client_.closing) return input_.clear();
+  sender_.order().follow_failure();
   sink_.check_for_clock_jump();
   accounts_.input_came();
   accounts_.begin_turn();
@@ -70,6 +71,7 @@ void Session::input_filled(size_t bytes) {
 void Session::on_client_end(bool gave_up) {
   const bool had_ended = admission_.client_ended();
   admission_.note_client_end(gave_up);
+  if (gave_up) sender_.order().refuse_all_for_closed_client();
   if (had_ended) return;
   sink_.client_closed(client_.id);
   stop_blocking();
@@ -96,7 +98,7 @@ void Session::deliver(uint64_t sequence, std::string_view bytes, Instant at) {
   if (!sender_.deliver(sequence, bytes, at)) return;
   if (!processing_) output_.set_aside();
   if (bytes.size() > WorkMemory::kUncountedBytes / 2) recount_replies();
-  if (has_work() || upload_.has_begun()) process();
+  if (has_work() || upload_.has_begun() || sender_.order().has_step()) process();
 }
 
 std::pair<uint64_t, uint64_t> Session::commands_under_way() const {
@@ -141,17 +143,13 @@ void Session::go_on() {
 void Session::on_close() {
   client_.closing = true;
   scatter_.cancel();
+  sender_.order().clear();
   upload_.count_slow(0);
   reply_memory_ = {};
   input_.clear();
 }
 
-void Session::process() {
-  // A reply has come while a command was being handed over, others come first, or the device is being read.
-  if (processing_ || yields_ || lookahead_.awaits_blocks()) return;
-  processing_ = true;
-  login_.new_input();
-  leave_room();
+[[gnu::always_inline]] inline void Session::admit_commands() {
   if (has_work() && may_run()) accounts_.begin_work();
   PreparedRun run;
   while (has_work() && (may_run() || scatter_.under_way())) {
@@ -167,6 +165,18 @@ void Session::process() {
       break;
     }
   }
+}
+
+void Session::process() {
+  // A reply has come while a command was being handed over, others come first, or the device is being read.
+  if (processing_ || yields_ || lookahead_.awaits_blocks()) return;
+  processing_ = true;
+  login_.new_input();
+  leave_room();
+  // Queued commands start last, so that those in the input can join their run.
+  do {
+    admit_commands();
+  } while (sender_.order().has_step() && start_queued_commands());
   if (client_.closing) input_.clear();
   if (!killed() && std::max(input_.size(), parser_.announced()) > hub_.settings.query_buffer_max) {
     hub_.limits.query_buffer.add();
@@ -174,6 +184,17 @@ void Session::process() {
   }
   leave_room();
   processing_ = false;
+}
+
+// Returns false if the session has to stop for now.
+bool Session::start_queued_commands() {
+  accounts_.begin_work();
+  sender_.start_queued_commands();
+  accounts_.note_time();
+  output_.set_aside();
+  recount_replies();
+  yields_ = yields_ || (accounts_.used_up() && sender_.order().has_step());
+  return !yields_ && !lookahead_.awaits_blocks();
 }
 
 // One command.

@@ -91,6 +91,19 @@ class Session {
   // sink before it returns. A sequence that is unknown or was answered before is ignored. `at` is its time, or 0.
   void deliver(uint64_t sequence, std::string_view bytes, Instant at = 0);
 
+  // These take back commands that the sink has not run; see PipelineOrder. The caller then calls go_on_with_queued(),
+  // in a later iteration of the event loop.
+  bool try_take_back(const OwnedCommand& command, bool has_moved) {
+    return sender_.order().try_take_back(command, has_moved);
+  }
+  void take_back_run(std::vector<OwnedCommand> run, size_t commands_max) {
+    sender_.order().take_back_run(std::move(run), commands_max);
+  }
+  void go_on_with_queued() { process(); }
+  const PipelineFailure& pipeline_failure() const { return sender_.order().failure(); }
+  // `has_unread` tells whether the socket may have input that was not read yet. It lives as long as the session.
+  void watch_unread_input(const bool& has_unread) { sender_.order().watch_unread_input(has_unread); }
+
   PushSender& pushes() { return pushes_; }
 
   // True: read nothing more from the client for now.
@@ -159,6 +172,8 @@ class Session {
            (!sender_.awaits_replies() || sender_.barrier() <= Barrier::Kind::kAcross);
   }
   void process();
+  void admit_commands();
+  bool start_queued_commands();
   bool step(PreparedRun& run);  // false: nothing more can be done now
   void consume_command();
   void leave_room() {

@@ -424,6 +424,7 @@ void TransactionCommands::apply_imported(const Invocation& sent) {
   if (!selected || !sink_.hub().keyspaces.imports.contains(selected->keyspace))
     return sender_.answer_error(kOtherImport);
 
+  client_.orders_only_keys = true;  // The offsets order the writes of each slot.
   const uint16_t slot = sharding::key_slot(first_key(spec, command.argv));
   bool apart = script || reads_by_pattern(spec);
   for_each_key(spec, command.argv, [&](std::string_view key) { apart = apart || sharding::key_slot(key) != slot; });

@@ -179,7 +179,7 @@ CommandRouter::Admission CommandRouter::admit_queue_or_refuse(CommandCall& call,
 
 bool CommandRouter::execute(const CommandSpec& spec, Argv argv, KeyPlace place, ReplySlot where, int proto,
                             RespWriter& reply) {
-  CommandCall call{&spec,          argv, place, static_cast<uint8_t>(proto), target_of(where), &hub_.long_command,
+  CommandCall call{&spec,          argv, place, static_cast<uint8_t>(proto), where.target(), &hub_.long_command,
                    where.served_at};
   counters_.commands.add_owned();
   if (hub_.key_sample.count()) [[unlikely]]
@@ -210,7 +210,42 @@ bool CommandRouter::execute(const CommandSpec& spec, Argv argv, KeyPlace place, 
   return false;
 }
 
+void CommandRouter::execute_run(std::vector<OwnedCommand> run) {
+  counters_.commands.add_owned(run.size());
+  std::vector<std::string_view> argv;
+  for (const OwnedCommand& command : run) {
+    if (hub_.key_sample.count()) [[unlikely]]
+      hub_.key_sample.record(*command.spec(), command.call(argv).argv, command.place(), loop_.now());
+  }
+  range_router_.follower_reads().passed_by(run.front().target().id);
+  transactions_.execute_run(std::move(run));
+}
+
+// A keyspace that acknowledges writes before their commit can lose any of them in a failover, so it promises no order.
+Lane CommandRouter::lane_of(KeyPlace place, std::string_view key) const {
+  if (consensus::is_convergent(place.keyspace)) return {Lane::Kind::kKeys};
+  const Replica* replica = is_ordered(place.keyspace) ? ranges_.find_replica_for_key(place, key) : ranges_.at(place);
+  if (is_weak(replica != nullptr ? replica->durability() : node_.gate(place.keyspace).mode)) return {Lane::Kind::kKeys};
+  if (replica == nullptr) {
+    const std::optional<RangeId> range = ranges_.map().locate(place, key);
+    return range ? Lane{Lane::Kind::kRange, *range} : Lane();
+  }
+  const consensus::Configuration& members = replica->core().configuration();
+  const bool is_local = members.voters.size() == 1 && !members.joint() && replica->leads();
+  const bool has_all_keys = !is_ordered(place.keyspace) && replica->shape().has_all_slots();
+  return {Lane::Kind::kRange, replica->range(), is_local, has_all_keys};
+}
+
+bool CommandRouter::has_waiting_command(uint64_t session, RangeId range) {
+  const Forwarding& forwarding = range_router_.forwarding();
+  if (forwarding.busy(session, range) || forwarding.unrouted(session)) return true;
+  if (counters_.replica.waiting_bytes == 0) return false;
+  const Replica* replica = ranges_.find(range);
+  return replica == nullptr || replica->has_waiting_command(session);
+}
+
 bool CommandRouter::retry_unrouted_command(const CommandCall& waited, Instant deadline) {
+  if (range_router_.try_return_to_session(OwnedCommand(waited), /*has_moved=*/true)) return true;
   const CommandCall call = reroute_by_prefix_rules(waited, hub_.keyspaces);
   if (range_router_.is_keyspace_deleted(call.place.keyspace)) {
     range_router_.deliver(call.target, range_router_.deleted_keyspace_error(call.place.keyspace));
@@ -277,7 +312,7 @@ bool CommandRouter::await_copies(const CopyRequest& request, const WrittenSlots&
   wanted.early = can_be_acked_before_commit(written);
   if (!ranges.empty())
     blocked_.add_and_start_first_attempt(
-        std::make_shared<ReplicationWait>(blocked_, target_of({where.session, where.sequence}), wanted, ranges));
+        std::make_shared<ReplicationWait>(blocked_, ReplySlot{where.session, where.sequence}.target(), wanted, ranges));
   return !ranges.empty();
 }
 

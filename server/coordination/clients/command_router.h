@@ -59,6 +59,10 @@ class CommandRouter final : DataPlanePart, public CommandSink {
   bool await_blocks(uint64_t session) override;
   bool execute(const CommandSpec& spec, Argv argv, KeyPlace place, ReplySlot where, int proto,
                RespWriter& reply) override;
+  void execute_run(std::vector<OwnedCommand> run) override;
+  Lane lane_of(KeyPlace place, std::string_view key) const override;
+  bool has_waiting_command(uint64_t session, RangeId range) override;
+  bool has_leader(RangeId range) override { return range_router_.expected_leader(range).value != 0; }
   void execute_everywhere(const CommandSpec& spec, Argv argv, KeyPlace place, ReplySlot where, int proto) override;
   bool scan_at_once(Argv argv, KeyPlace place, uint64_t session, RespWriter& reply) override;
   void client_closed(uint64_t session) override;
@@ -99,10 +103,6 @@ class CommandRouter final : DataPlanePart, public CommandSink {
   // or the consistency of a connection belongs here.
   Admission admit_queue_or_refuse(CommandCall& call, Way route, RespWriter& reply);
 
-  static ReplyTarget target_of(ReplySlot where) {
-    const ReplyAddress address{ReplyAddress::Kind::kSession, {}, where.session, where.sequence};
-    return {address, where.consistency, false, where.no_touch, where.trace, 0, where.follows_map};
-  }
   bool can_be_acked_before_commit(const WrittenSlots& written) const;
   // Starts a blocking command. False: the command does not block.
   bool start_blocking_command(const CommandCall& call);

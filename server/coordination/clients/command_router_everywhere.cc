@@ -95,7 +95,7 @@ bool has_merge_under_way(const Directory& directory, KeyspaceId keyspace) {
 }  // namespace
 
 void CommandRouter::execute_everywhere(const CommandSpec& spec, Argv argv, KeyPlace place, ReplySlot where, int proto) {
-  CommandCall call{&spec, argv, place, static_cast<uint8_t>(proto), target_of(where)};
+  CommandCall call{&spec, argv, place, static_cast<uint8_t>(proto), where.target()};
   std::string bytes;
   RespWriter reply(bytes, proto);
   const Admission admission = admit_queue_or_refuse(call, Way::kAllRanges, reply);
@@ -116,7 +116,8 @@ bool CommandRouter::scan_at_once(Argv argv, KeyPlace place, uint64_t session, Re
   (void)parse_scan_cursor(argv[1], cursor);
   place.slot = slot_of_cursor(position_of_cursor(place.keyspace, level(), cursor));
   Replica* replica = ranges_.at(place);
-  const CommandCall call{&kScanAtOnceCommand, argv, place, static_cast<uint8_t>(reply.proto()), target_of({session})};
+  const CommandCall call{&kScanAtOnceCommand, argv, place, static_cast<uint8_t>(reply.proto()),
+                         ReplySlot{session}.target()};
   if (replica == nullptr || !replica->leads() || replica->convergent() || covers_only_own_slots(call) ||
       is_load(replica->retention().import))
     return false;

@@ -4,6 +4,7 @@
 
 #include "server/call/command_sink.h"
 #include "server/call/internal_commands.h"
+#include "server/commands/rows/level.h"
 #include "server/commands/scripting/script_call.h"
 #include "server/commands/transaction.h"
 
@@ -11,7 +12,7 @@ namespace cairn::server {
 namespace {
 constexpr char kBatchResultTag = 'C';
 constexpr size_t kFirstMemberAt = 3;  // The members follow the name, the key and the header.
-constexpr uint8_t kMemberOnlyReads = 1, kMemberWatches = 2;
+constexpr uint8_t kMemberOnlyReads = 1, kMemberWatches = 2, kMemberOfRun = 4;
 
 bool has_script_text(Argv argv) {
   return argv.size() > ScriptCall::kTextAt && is_internal_script_command(argv.front());
@@ -36,6 +37,7 @@ std::vector<std::string> ForwardedBatch::encode(const TransactionBatch& batch, u
   std::string& header = arguments.front();
   put_varint(header, level);
   put_varint(header, script_time_us);
+  const uint8_t run_flag = batch.is_run && level >= kPipelineRunsLevel ? kMemberOfRun : 0;
   std::vector<std::string_view> texts, spare;
   for (const PendingTransaction& member : batch.members) {
     const Argv argv = member.command.call(spare).argv;
@@ -44,7 +46,7 @@ std::vector<std::string> ForwardedBatch::encode(const TransactionBatch& batch, u
     const size_t text_of = earlier == texts.end() ? 0 : static_cast<size_t>(earlier - texts.begin()) + 1;
     texts.push_back(text);
     put_u8(header, member.command.proto());
-    put_u8(header, (member.only_reads ? kMemberOnlyReads : 0) | (member.watches ? kMemberWatches : 0));
+    put_u8(header, (member.only_reads ? kMemberOnlyReads : 0) | (member.watches ? kMemberWatches : 0) | run_flag);
     put_varint(header, text_of);
     for (size_t i = 0; i < argv.size(); ++i)
       put_bytes(arguments[texts.size()], i == ScriptCall::kTextAt && text_of != 0 ? std::string_view() : argv[i]);
@@ -53,7 +55,7 @@ std::vector<std::string> ForwardedBatch::encode(const TransactionBatch& batch, u
 }
 
 std::optional<ForwardedBatch> ForwardedBatch::decode(const CommandCall& call) {
-  if (call.argv.size() <= kFirstMemberAt || call.argv.size() > kFirstMemberAt + kGroupMax) return std::nullopt;
+  if (call.argv.size() <= kFirstMemberAt || call.argv.size() > kFirstMemberAt + kRunMax) return std::nullopt;
   Decoder header(call.argv[kFirstMemberAt - 1]);
   ForwardedBatch batch{static_cast<uint32_t>(header.varint()), header.varint(), {}};
   std::vector<std::string_view> texts, argv;
@@ -63,6 +65,7 @@ std::optional<ForwardedBatch> ForwardedBatch::decode(const CommandCall& call) {
     if (!header.ok() || !read_words(words, argv) || argv.empty() || text_of > texts.size()) return std::nullopt;
     if (text_of != 0 && has_script_text(argv)) argv[ScriptCall::kTextAt] = texts[text_of - 1];
     texts.push_back(has_script_text(argv) ? argv[ScriptCall::kTextAt] : std::string_view());
+    batch.is_run = (flags & kMemberOfRun) != 0;
     const CommandSpec* spec = find_client_or_internal_command(argv.front());
     if (!can_be_member(spec, argv)) return std::nullopt;
     batch.members.push_back(

@@ -16,6 +16,7 @@ struct ForwardedBatch {
   uint32_t level = 0;  // The cluster level that the origin knows.
   uint64_t script_time_us = 0;
   std::vector<PendingTransaction> members;
+  bool is_run = false;  // See TransactionBatch.
 
   // Returns the arguments that follow the command's name and the key that routes it.
   static std::vector<std::string> encode(const TransactionBatch& batch, uint32_t level, uint64_t script_time_us);

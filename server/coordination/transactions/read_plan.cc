@@ -79,7 +79,7 @@ std::vector<std::string> ReadPlan::make_replies() const {
     for (size_t left = keys; left > 0; --left) {
       if (!take_value(command, values[*part++], replies[i], found)) return {};
     }
-    if (command != KeyCommand::kMget) reply.integer(found);
+    if (!returns_value(command)) reply.integer(found);
   }
   if (!std::ranges::all_of(values, &std::string_view::empty)) return {};
   return replies;

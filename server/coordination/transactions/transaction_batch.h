@@ -10,11 +10,13 @@
 
 #include "server/call/command_call.h"
 #include "server/commands/keys.h"
+#include "server/session/pipeline_order.h"
 
 namespace cairn::server {
 
 inline constexpr size_t kGroupMax = 128;                // The most transactions that commit together.
 inline constexpr size_t kBytesInGroupMax = 128U << 10;  // A larger command commits alone.
+inline constexpr size_t kRunMax = PipelineOrder::kRunCommandsMax;
 
 // For each key of a blocking command, the point in its range's history from which the leader watches it.
 using KeyMoments = std::map<std::string, RowView::Moment, std::less<>>;
@@ -54,6 +56,8 @@ struct TransactionBatch {
   // The key that it shares with the group behind which it has waited, if it has.
   std::optional<std::string> contested_key = {};
   std::optional<BatchOrigin> origin = {};  // Set on the node to which the batch was forwarded.
+  // The members are ordinary commands of a pipeline, which would also work one by one (see PipelineOrder).
+  bool is_run = false;
 
   const OwnedCommand& first() const { return members.front().command; }
   KeyspaceId keyspace() const { return first().place().keyspace; }

@@ -15,7 +15,7 @@
 #include "server/ranges/ranges.h"
 #include "server/replica/replica.h"
 #include "server/resp/messages.h"
-#include "server/session/hub.h"
+#include "server/session/session.h"
 #include "sharding/slot.h"
 
 namespace cairn::server {
@@ -57,6 +57,21 @@ bool TransactionCoordinator::execute(const CommandCall& call, RespWriter& reply)
   return false;
 }
 
+void TransactionCoordinator::execute_run(std::vector<OwnedCommand> run) {
+  std::vector<std::string_view> argv;
+  add_load_to_first_key_range(run.front().call(argv), run.size());
+  TransactionBatch batch{.members = {}, .began = loop_.now(), .is_run = true};
+  batch.members.reserve(run.size());
+  for (OwnedCommand& command : run) {
+    const bool only_reads = (command.spec()->flags & kWrite) == 0;
+    batch.members.push_back({.command = std::move(command), .only_reads = only_reads});
+  }
+  if (stopped_) return on_failed(std::move(batch), kShuttingDown);
+  const bool was_running = std::exchange(lines_[batch.first().target().id].running, true);
+  CAIRN_ASSERT_MSG(!was_running, "a run begins beside a transaction of its connection");
+  start_batch(std::move(batch));
+}
+
 TransactionStepSender TransactionCoordinator::make_step_sender(KeyspaceId keyspace) const {
   return {ranges_, router_, keyspace, node_.gate(keyspace)};
 }
@@ -78,14 +93,15 @@ void TransactionCoordinator::enqueue_for_session(PendingTransaction transaction)
 }
 
 // A transaction counts as one command of the range of its first key.
-void TransactionCoordinator::add_load_to_first_key_range(const CommandCall& call) {
+void TransactionCoordinator::add_load_to_first_key_range(const CommandCall& call, size_t commands) {
   if ((call.spec->flags & kUpkeep) != 0) return;
   std::string_view first;
   for_each_key(*call.spec, call.argv, [&](std::string_view key) { first = first.empty() ? key : first; });
   const std::optional<RangeId> range = make_step_sender(call.place.keyspace).range_of(first);
   if (!range) return;
   TransactionTally& counted = tallies_[*range];
-  if (counted.count++ == 0) counted.key = first.substr(0, LoadSample::kPrefixBytes);
+  if (counted.count == 0) counted.key = first.substr(0, LoadSample::kPrefixBytes);
+  counted.count += commands;
 }
 
 void TransactionCoordinator::start_next_of_session(uint64_t session) {
@@ -94,9 +110,20 @@ void TransactionCoordinator::start_next_of_session(uint64_t session) {
   if (found->second.waiting.empty()) return void(lines_.erase(found));
   found->second.running = true;
   TransactionBatch batch{take_next_batch(found->second.waiting), loop_.now()};
-  const auto is_plain_read = [](const PendingTransaction& one) { return reads_each_key_alone(*one.command.spec()); };
+  const Session* client = hub_.find(session);
+  if (client != nullptr && client->pipeline_failure().refuses_sequence(batch.first().target().sequence))
+    return on_failed(std::move(batch), error_reply(client->pipeline_failure().refusal()));
+  start_batch(std::move(batch));
+}
+
+void TransactionCoordinator::start_batch(TransactionBatch batch) {
+  const bool reads_values = node_.level() >= kPipelineRunsLevel;
+  const auto is_plain_read = [reads_values](const PendingTransaction& one) {
+    return reads_each_key_alone(*one.command.spec()) || (reads_values && one.command.spec()->name == "GET");
+  };
   if (!std::ranges::all_of(batch.members, is_plain_read)) return forward_or_coordinate(std::move(batch));
   std::vector<OwnedCommand> commands;
+  commands.reserve(batch.members.size());
   for (const PendingTransaction& member : batch.members) commands.push_back(member.command);
   reader_.read(std::move(commands), [this, batch = std::move(batch)](std::span<const std::string> replies) mutable {
     if (replies.empty()) return forward_or_coordinate(std::move(batch));
@@ -130,6 +157,7 @@ void TransactionCoordinator::coordinate_here(TransactionBatch batch) {
 // a script's commands to this node's monitors, or rely on the import that this node knows. A receipt does not prove
 // that all replicas of the other ranges have the write.
 bool TransactionCoordinator::can_forward(const TransactionBatch& batch) const {
+  if (batch.members.size() > kGroupMax && node_.level() < kPipelineRunsLevel) return false;
   const auto may_go = [](const PendingTransaction& one) { return one.may_forward && one.can_share_commit(); };
   return !stopped_ && std::ranges::all_of(batch.members, may_go) &&
          !hub_.listeners.tracking.tracks(batch.first().target().id) && !audience_->any(Topic::kCommands) &&
@@ -219,7 +247,8 @@ void TransactionCoordinator::serve_forwarded(const CommandCall& call, Replica& l
   groups_.note_script_time(std::max(request->script_time_us, groups_.script_time_us()));
   groups_.run({.members = std::move(request->members),
                .began = loop_.now(),
-               .origin = BatchOrigin{call.target, leader.range(), leader.core().term(), std::string(call.argv[1])}});
+               .origin = BatchOrigin{call.target, leader.range(), leader.core().term(), std::string(call.argv[1])},
+               .is_run = request->is_run});
 }
 
 // The range of the receipt checks the same when the transaction prepares. This only spares the group that failure.
@@ -284,10 +313,27 @@ void TransactionCoordinator::on_done(TransactionBatch batch, BatchResult result)
 
 void TransactionCoordinator::on_failed(TransactionBatch batch, std::string_view error) {
   if (batch.origin) return router_.deliver(batch.origin->target, error == kShuttingDown ? kBatchReturned : error);
+  // The error may concern only one of the commands, or may be a limit of transactions.
+  const bool is_unknown = is_indeterminate(outcome_of(error));
+  if (batch.is_run && !is_unknown && !stopped_ && !error.substr(1).starts_with(kClientClosed))
+    return return_run(std::move(batch), 1);
   if (error.starts_with(kTooLargeAcrossRanges) && node_.level() >= kOutgrownKeyspacesLevel)
     outgrown_.insert(batch.keyspace());
   end_batch_of_session(batch.first().target().id);
-  for (const PendingTransaction& member : batch.members) deliver(member, error);
+  for (const PendingTransaction& member : batch.members)
+    deliver(member, batch.is_run && is_unknown && member.only_reads ? kNoAnswer : error);
+}
+
+void TransactionCoordinator::return_run(TransactionBatch batch, size_t commands_max) {
+  const uint64_t session = batch.first().target().id;
+  end_batch_of_session(session);
+  Session* client = hub_.find(session);
+  if (client == nullptr) return;
+  std::vector<OwnedCommand> run;
+  run.reserve(batch.members.size());
+  for (PendingTransaction& member : batch.members) run.push_back(std::move(member.command));
+  client->take_back_run(std::move(run), commands_max);
+  router_.go_on_with_queued_later(session);
 }
 
 // A forwarded request has one receipt, so only its origin can divide it.
@@ -295,6 +341,7 @@ void TransactionCoordinator::on_split(TransactionBatch batch, size_t members_max
   for (PendingTransaction& member : batch.members) member.batch_max = members_max;
   if (batch.origin && batch.members.size() > 1) return router_.deliver(batch.origin->target, kBatchReturned);
   if (batch.origin || stopped_) return coordinate_here(std::move(batch));
+  if (batch.is_run) return return_run(std::move(batch), members_max);
   const uint64_t session = batch.first().target().id;
   std::list<PendingTransaction>& waiting = lines_.at(session).waiting;
   waiting.insert(CAIRN_PLANTED("split-batch-loses-its-place") ? waiting.end() : waiting.begin(),

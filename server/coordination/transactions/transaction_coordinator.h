@@ -30,6 +30,7 @@ class TransactionCoordinator final : DataPlanePart, private TransactionGroups::O
   // Runs a command as a transaction. True: the reply was appended. False: it is delivered later.
   bool execute(const CommandCall& call, RespWriter& reply);
   void enqueue_for_session(PendingTransaction transaction);  // It may be answered inside this call.
+  void execute_run(std::vector<OwnedCommand> run);           // See CommandSink::execute_run().
   TransactionStepSender make_step_sender(KeyspaceId keyspace) const;
 
   // Runs a request that has reached `leader`, and concerns other ranges of this node too.
@@ -53,8 +54,10 @@ class TransactionCoordinator final : DataPlanePart, private TransactionGroups::O
     std::list<PendingTransaction> waiting = {};
   };
 
-  void add_load_to_first_key_range(const CommandCall& call);
+  void add_load_to_first_key_range(const CommandCall& call, size_t commands = 1);
   void start_next_of_session(uint64_t session);
+  void start_batch(TransactionBatch batch);
+  void return_run(TransactionBatch batch, size_t commands_max);
   void end_batch_of_session(uint64_t session);
   void coordinate_here(TransactionBatch batch);
   void forward_or_coordinate(TransactionBatch batch);

@@ -27,6 +27,10 @@ constexpr size_t kCostOfKeyHere = 4;
 constexpr uint64_t kKeysThatFitMin = 100'000;  // Even on a small node, guessing must find many keys in one run.
 constexpr uint64_t kWorkOfCheck = 16;  // A script does about this many units between two calls of script_may_go_on().
 
+// Reading the CPU time is a system call, which costs as much as a quick command.
+constexpr size_t kCommandsBetweenClocks = 64;
+bool is_quick(const CommandSpec& spec) { return (spec.flags & kFast) != 0 || spec.name == "SET"; }
+
 // Returns the key that a keyspace notification is about.
 std::string_view key_of_event(const Notice& event) {
   const std::string_view channel = event.name;
@@ -210,7 +214,8 @@ TransactionEvaluator::Result TransactionEvaluator::run_commands() {
   std::vector<std::string_view> argv;
   for (size_t i = 0; i < commands_.size(); ++i) {
     if (loop_ != nullptr && i > 0) {
-      is_too_long_together_ = loop_->processor_time() > cpu_end_;
+      const bool is_due = i % kCommandsBetweenClocks == 0 || !is_quick(*commands_[i - 1].spec());
+      is_too_long_together_ = is_due && loop_->processor_time() > cpu_end_;
       if (is_too_long_together_) return Result::kTooLong;
       work = make_work_budget();
     }

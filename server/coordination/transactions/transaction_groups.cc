@@ -55,6 +55,16 @@ bool ignores_string_values(const CommandSpec& spec) {
   return &spec == &kWatchCommand || std::ranges::find(kNames, spec.name) != kNames.end();
 }
 
+// Whether the command replaces its keys with strings, whatever they were before.
+bool only_overwrites(const OwnedCommand& command) {
+  const std::string_view name = command.spec()->name;
+  if (name != "SET") return name == "MSET" || name == "SETEX" || name == "PSETEX";
+  if (command.words() != 5) return command.words() == 3;
+  std::vector<std::string_view> argv;
+  const std::string_view option = command.call(argv).argv[3];
+  return equals_ignoring_case(option, "EX") || equals_ignoring_case(option, "PX");
+}
+
 size_t count_members(const std::vector<TransactionBatch>& batches) {
   size_t count = 0;
   for (const TransactionBatch& batch : batches) count += batch.members.size();
@@ -109,6 +119,11 @@ TransactionGroups::Group* TransactionGroups::join_or_add_group(TransactionBatch 
     group.batches.push_back(std::move(batch));
     return &group;
   }
+  // Long pipelines overlap by chance, which must not keep them from mixing.
+  if (batch.is_run && ahead->mixed_on) {
+    if (ahead->number != mixed_group_ || !try_to_mix(batch)) ahead->followers.push_back(std::move(batch));
+    return nullptr;
+  }
   batch.held_up = loop_.now();
   hot_keys_.count_conflict(batch, batch.held_up);
   const bool gathers = ahead->attempts == 0 && ahead->followers.empty() &&
@@ -124,7 +139,9 @@ TransactionGroups::Group* TransactionGroups::find_group_with_key_of(TransactionB
   if (claims_.empty()) return nullptr;
   Group* found = nullptr;
   batch.for_each_named_key([&](std::string_view key) {
-    const auto claim = found != nullptr ? claims_.end() : claims_.find(hash_of_key(batch.keyspace(), key));
+    // The batch could join the group that has not started, but must not bring it a key of a running one.
+    const bool goes_on = found == nullptr || found->number == mixed_group_;
+    const auto claim = goes_on ? claims_.find(hash_of_key(batch.keyspace(), key)) : claims_.end();
     if (claim == claims_.end() || groups_.at(claim->second).batches.front().keyspace() != batch.keyspace()) return;
     found = &groups_.at(claim->second);
     batch.contested_key = key;
@@ -136,6 +153,7 @@ TransactionGroups::Group* TransactionGroups::find_group_with_key_of(TransactionB
 // A small MSET or DEL costs little besides its steps, of which a group needs only three in each range. But the members
 // of a group fail together. So all their ranges must be led here, and must lose their quorums to the same failures.
 std::optional<TransactionGroups::Nodes> TransactionGroups::nodes_for_mixing(const TransactionBatch& batch) const {
+  if (batch.is_run) return Nodes();  // After a failure, its commands go to their own ranges.
   if (batch.members.size() > 1 || !ignores_string_values(*batch.first().spec()) || batch.has_many_keys())
     return std::nullopt;
   const TransactionStepSender sender(ranges_, router_, batch.keyspace(), node_.gate(batch.keyspace()));
@@ -156,13 +174,15 @@ std::optional<TransactionGroups::Nodes> TransactionGroups::nodes_for_mixing(cons
 
 bool TransactionGroups::fits_mixed_group(const Group& group, const TransactionBatch& batch) const {
   const TransactionBatch& first = group.batches.front();
-  return first.keyspace() == batch.keyspace() && first.first().spec() == batch.first().spec() &&
-         nodes_for_mixing(batch) == group.mixed_on;
+  return first.keyspace() == batch.keyspace() && first.is_run == batch.is_run &&
+         (batch.is_run || first.first().spec() == batch.first().spec()) && nodes_for_mixing(batch) == group.mixed_on;
 }
 
 // Moves the batch into the mixed group that has not started yet, if the node is busy and the batch fits.
 bool TransactionGroups::try_to_mix(TransactionBatch& batch) {
-  if (groups_.size() < node_.options.replica.groups_before_mixing || batch.held_up != kNever) return false;
+  // A run has many ranges, so its steps cost so much that it mixes as soon as another group is running.
+  const size_t groups_min = std::min(node_.options.replica.groups_before_mixing, batch.is_run ? 1 : SIZE_MAX);
+  if (groups_.size() < groups_min || batch.held_up != kNever) return false;
   if (mixed_group_ == 0) {
     std::optional<Nodes> nodes = nodes_for_mixing(batch);
     if (!nodes) return false;
@@ -178,7 +198,9 @@ bool TransactionGroups::try_to_mix(TransactionBatch& batch) {
   Group& group = groups_.at(mixed_group_);
   claim_keys(group, batch);
   group.batches.push_back(std::move(batch));
-  if (group.batches.size() >= kMixedMembersMax) start_mixed_group();
+  const bool has_runs = group.batches.front().is_run;
+  if (has_runs ? count_members(group.batches) >= kRunMax : group.batches.size() >= kMixedMembersMax)
+    start_mixed_group();
   return true;
 }
 
@@ -219,7 +241,7 @@ void TransactionGroups::start_followers(Group& group) {
   if (group.followers.empty()) return;
   if (group.mixed_on) {  // Its followers have waited for different keys, so they must not become one group.
     for (TransactionBatch& batch : std::exchange(group.followers, {})) {
-      batch.held_up = std::min(batch.held_up, loop_.now());
+      if (!batch.is_run) batch.held_up = std::min(batch.held_up, loop_.now());
       if (const Group* fresh = join_or_add_group(std::move(batch))) start_attempt_later(*fresh, 0);
     }
     return;
@@ -318,8 +340,9 @@ TransactionAttempt::Plan TransactionGroups::make_attempt_plan(Group& group, cons
       const CommandSpec& spec = *member.command.spec();
       writes = writes || !member.only_reads;
       plan.watches = plan.watches || member.watches;
-      plan.without_text = plan.without_text && ignores_string_values(spec);
-      plan.overwrites = plan.overwrites && (spec.name == "MSET" || CAIRN_PLANTED("reader-takes-keys-for-absent"));
+      const bool overwrites = plan.without_text && only_overwrites(member.command);
+      plan.without_text = overwrites || (plan.without_text && ignores_string_values(spec));
+      plan.overwrites = plan.overwrites && (overwrites || CAIRN_PLANTED("reader-takes-keys-for-absent"));
       plan.takes_room = plan.takes_room || (spec.flags & (kDenyOom | kRunsScripts)) == kDenyOom;
       plan.runs_scripts = plan.runs_scripts || (spec.flags & kRunsScripts) != 0;
     }

@@ -115,11 +115,12 @@ void TransactionReadCache::mark_page_for_fetch(Key& key, WantedPage page) const 
 
 Key& TransactionReadCache::find_or_add_key(std::string_view name) {
   std::string prefix = prefix_of_key(keyspace_, name);
-  const auto [at, fresh] = keys_.try_emplace(std::move(prefix));
+  if (const auto known = by_prefix_.find(prefix); known != by_prefix_.end()) return *known->second;
+  const auto at = keys_.try_emplace(std::move(prefix)).first;
   Key& key = at->second;
-  if (!fresh) return key;
   key.name = name;
   key.prefix = at->first;
+  by_prefix_.emplace(key.prefix, &key);
   name_bytes_ += name.size();
   mark_key_for_fetch(key);
   return key;
@@ -127,6 +128,9 @@ Key& TransactionReadCache::find_or_add_key(std::string_view name) {
 
 // Finds the key that a row belongs to. That is unambiguous, because no encoded key is a prefix of another.
 Key* TransactionReadCache::find_key_of_row(std::string_view row_key) {
+  // Most rows are meta rows, which have one byte behind the prefix.
+  const auto known = row_key.empty() ? by_prefix_.end() : by_prefix_.find(row_key.substr(0, row_key.size() - 1));
+  if (known != by_prefix_.end()) return known->second;
   auto at = keys_.upper_bound(row_key);
   return at != keys_.begin() && row_key.starts_with((--at)->first) ? &at->second : nullptr;
 }
@@ -280,6 +284,7 @@ bool TransactionReadCache::store_fetched_rows(const RowRequest& request, RowAnsw
 
 void TransactionReadCache::clear() {
   missed_.clear();
+  by_prefix_ = {};
   keys_.clear();
   listing_.clear();
 }

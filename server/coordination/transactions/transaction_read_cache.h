@@ -2,6 +2,7 @@
 // has to ask for. An evaluation reads from here, and whatever it misses is noted for the next request. Pure.
 #pragma once
 
+#include <boost/unordered/unordered_flat_map.hpp>
 #include <map>
 #include <set>
 #include <span>
@@ -109,6 +110,8 @@ class TransactionReadCache {
   const KeyspaceId keyspace_;
   const uint64_t rows_at_once_, pages_at_once_, page_rows_, read_ahead_from_;
   Keys keys_;
+  // The same keys. Each row of a key is looked up several times, which in the tree took a tenth of a pipeline's time.
+  boost::unordered_flat_map<std::string_view, Key*, std::hash<std::string_view>> by_prefix_;
   std::vector<Key*> missed_;
   std::vector<uint64_t> new_due_ms_;  // The expiry times that has_newly_expired_key() looks at.
   KeyListing listing_{page_rows_};

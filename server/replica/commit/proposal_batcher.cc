@@ -27,9 +27,6 @@ uint64_t writer_session_id(const CommandCall& call) {
   return attempt ? full_session_id(attempt->ticket.client.node, attempt->ticket.client.session) : call.target.writer();
 }
 
-// True for a string command on one key. Any later read of that key sees the pending row, and so waits for its commit.
-bool is_single_key_string_command(const CommandSpec& spec) { return spec.last_key == 1 && spec.group == "string"; }
-
 [[gnu::noinline]] void trace_next_entry(const ReplicaState& replica, TraceId trace) {
   replica.traces.entries().trace_next_proposal(trace, replica.range, replica.leaderships, replica.convergent());
 }
@@ -87,7 +84,7 @@ void ProposalBatcher::park_write(const CommandCall& call, RespWriter& reply, siz
   gate_.hold_write_reply(call, text, order);
   if (call.target.consistency == Consistency::kOne && !replica_.convergent()) [[unlikely]]
     replica_.metrics.weak_write_at = replica_.loop.now();
-  if (!is_single_key_string_command(*call.spec) && call.target.session() != 0 && !CAIRN_PLANTED("read-passes-write"))
+  if (call.target.session() != 0 && !CAIRN_PLANTED("read-passes-write"))
     reads_wait_for_[{call.target.node.value, call.target.session()}] = evaluator_.pending().batch_number();
   if (call.target.trace != 0) [[unlikely]]
     trace_next_entry(replica_, call.target.trace);
@@ -133,19 +130,19 @@ ReplyDelivery ProposalBatcher::settle_read(const CommandCall& call, RespWriter& 
   // Messages and invalidations must not leave a former leader, so they need more than a witness.
   const bool is_witnessed = call.target.is_witnessed && notices.empty();
   uint64_t round = round_for_read(call, is_witnessed || replica_.may_read_by_lease(replica_.served_at));
+  // A command that waits may have to run again. Then no later read of its connection must have shown an older state,
+  // and no later message must have left.
+  const std::pair<uint64_t, uint64_t> connection{call.target.node.value, call.target.session()};
+  const auto earlier = reads_wait_for_.empty() ? reads_wait_for_.end() : reads_wait_for_.find(connection);
+  if (earlier != reads_wait_for_.end()) seen_batch = std::max(seen_batch, earlier->second);
   if (!notices.empty()) {  // Notices are sent under the same conditions as the reply.
     const HeldNotices& held = append_notices_to_outbox({seen_batch, round, call.target.node, std::move(notices)});
     seen_batch = held.batch;
     round = held.round > gate_.done_round() ? held.round : 0;
     send_committed_notices();
   }
-  // A command that waits may have to run again. Then no later read of its connection must have shown an older state.
-  const std::pair<uint64_t, uint64_t> connection{call.target.node.value, call.target.session()};
-  const auto earlier = reads_wait_for_.empty() ? reads_wait_for_.end() : reads_wait_for_.find(connection);
-  if (earlier != reads_wait_for_.end()) seen_batch = std::max(seen_batch, earlier->second);
   const bool waits = seen_batch > done_ && !gate_.may_show(seen_batch, call.target.consistency);
-  if (waits && connection.second != 0)
-    (earlier != reads_wait_for_.end() ? earlier->second : reads_wait_for_[connection]) = seen_batch;
+  if (waits && connection.second != 0) reads_wait_for_[connection] = seen_batch;
   if (call.target.trace != 0) [[unlikely]]
     trace_read_wait_reasons(replica_, call.target, round == 0, waits);
   if (round == 0 && !waits) {

@@ -25,6 +25,7 @@
 #include "server/replica/evaluation/pending_effects.h"
 #include "server/replica/evaluation/replica_options.h"
 #include "server/replica/evaluation/watch_table.h"
+#include "sharding/range_descriptor.h"
 
 namespace cairn::sharding {
 struct RangeDescriptor;

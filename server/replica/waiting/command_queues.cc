@@ -133,16 +133,19 @@ std::vector<uint64_t> CommandQueues::commands_of_closed_clients(const ClosedClie
   if (for_admission_.empty() && !any_gone) return {};
   std::vector<uint64_t> ids;
   std::set<std::string_view> held_keys;  // The keys of throttled commands, and of the commands behind them.
+  std::set<std::pair<NodeId, uint64_t>> held_connections;
   for (const auto& [id, waiting] : commands_) {
     const std::vector<std::string>& keys = keys_.keys(id);
-    const bool held = waiting.waits_for == WaitsFor::kAdmission ||
+    const ReplyTarget& target = waiting.command.target();
+    const std::pair connection{target.node, target.session()};
+    const bool held = waiting.waits_for == WaitsFor::kAdmission || held_connections.contains(connection) ||
                       (waiting.waits_for == WaitsFor::kLog && !for_admission_.empty()) ||
                       std::ranges::any_of(keys, [&](const std::string& key) { return held_keys.contains(key); });
     if (held) held_keys.insert(keys.begin(), keys.end());
-    const ReplyTarget& target = waiting.command.target();
+    if (held && connection.second != 0) held_connections.insert(connection);
     const bool has_written = waiting.waits_for == WaitsFor::kChunks || waiting.proposed;
     if (has_written || target.kind == ReplyTarget::Kind::kCallback) continue;
-    const auto client = clients.find({target.node, target.session()});
+    const auto client = clients.find(connection);
     if (client != clients.end() && (held || client->second)) ids.push_back(id);
   }
   return ids;

@@ -75,6 +75,7 @@ class CommandQueues {
 
   // True: the call has to queue behind a waiting command, as when they share a key.
   bool conflicts(const CommandCall& call) const { return !commands_.empty() && keys_.has_conflicting_command(call); }
+  bool has_command_of_local_session(uint64_t session) const { return keys_.has_command_of_local_session(session); }
   // Adds a copy of the command. Null: too many bytes wait already.
   WaitingCommand* add(const CommandCall& call);
   // True: a script may use this key, because it holds the key or no waiting command does. `waiting` is null for a

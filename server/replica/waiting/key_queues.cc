@@ -4,6 +4,7 @@
 #include <iterator>
 
 #include "base/assert.h"
+#include "base/plant.h"
 #include "server/call/internal_commands.h"
 #include "server/commands/databases.h"
 #include "server/commands/keys.h"
@@ -72,12 +73,10 @@ void KeyQueues::add(uint64_t id, const CommandCall& call) {
     earlier.successors.push_back(id);
     ++place.before;
   };
-  // The keys of a script or a compaction rule are not known in advance, and PUBLISH has none. So later commands of the
-  // same connection wait for such a command, whatever their keys.
+  // The commands of a connection take effect in their order, whatever their keys.
   const Connection connection = connection_of(call);
   if (const auto last = ordering_.find(connection); last != ordering_.end()) follow(places_.at(last->second));
-  if (connection.second != 0 &&
-      ((call.spec->flags & (kRunsScripts | kSendsMessages)) != 0 || follows_rules(*call.spec, call.argv))) {
+  if (connection.second != 0 && !CAIRN_PLANTED("pipeline-passes-waiting-command")) {
     ordering_[connection] = id;
     place.leads = connection;
   }

@@ -1,4 +1,5 @@
-// Orders the commands that wait in a replica: commands that share a key run in the order in which they came. Pure.
+// Orders the commands that wait in a replica: those that share a key or a connection run in the order in which they
+// came. Pure.
 #pragma once
 
 #include <bit>
@@ -50,9 +51,11 @@ class KeyQueues {
   // The keys of a command that has more than `keys_max` are kept as a KeySet.
   explicit KeyQueues(size_t keys_max) : keys_max_(keys_max) {}
 
-  // True: the call shares a key with a waiting command, or a script or message of its connection waits.
+  // True: the call shares a key with a waiting command, or a command of its connection waits.
   bool has_conflicting_command(const CommandCall& call) const;
-  // Puts a command behind all that share a key with it. Requires: `id` is above that of every earlier command.
+  bool has_command_of_local_session(uint64_t session) const { return ordering_.contains({NodeId(), session}); }
+  // Puts a command behind all that share a key or the connection with it. Requires: `id` is above that of every earlier
+  // command.
   void add(uint64_t id, const CommandCall& call);
   bool is_queued_on_key(uint64_t id, std::string_view key) const;  // True: the command stands in the queue of the key.
   bool is_key_free(std::string_view key) const;
@@ -84,7 +87,7 @@ class KeyQueues {
   std::unordered_map<uint64_t, Place> places_;
   // For each key, the ids of the commands that hold it or wait for it, in order.
   std::unordered_map<std::string, std::list<uint64_t>, KeyHash, std::equal_to<>> queues_;
-  std::map<Connection, uint64_t> ordering_;  // For each connection, its last waiting script or message.
+  std::map<Connection, uint64_t> ordering_;  // For each connection, its last waiting command.
   std::map<uint64_t, const KeySet*> many_;   // The KeySet of each command that has one.
 };
 

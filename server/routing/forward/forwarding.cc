@@ -235,9 +235,16 @@ void Forwarding::pump(Streams::iterator at, const Item* located) {
     Item& next = stream.sent + 1 == stream.items.size() ? *stream.items.back() : *stream.items[stream.sent];
     CAIRN_ASSERT_MSG(next.request == 0, "a command that is under way would be sent again");
     if (connections_.follows_script(next.command.target())) break;
-    const auto [kind, range, error] = &next == std::exchange(located, nullptr)
-                                          ? Destination{.range = key.second}
-                                          : host_.destination(next.command, key.second);
+    const bool is_located = &next == std::exchange(located, nullptr);
+    const auto [kind, range, error] =
+        is_located ? Destination{.range = key.second} : host_.destination(next.command, key.second);
+    const bool has_moved = kind == Destination::Kind::kRange && range != key.second;
+    if (!is_located && !next.overtaken && !may_have_published(next) &&
+        host_.try_return_to_session(next.command, has_moved)) {
+      stream.items.erase(stream.items.begin() + static_cast<std::ptrdiff_t>(stream.sent));
+      --waiting_;
+      continue;
+    }
     if (kind == Destination::Kind::kUnknown) break;
     const bool passed_by = next.doubted && next.overtaken;
     const bool gone = kind != Destination::Kind::kRange || passed_by;

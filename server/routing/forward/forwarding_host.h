@@ -50,6 +50,9 @@ class ForwardingHost {
   // The range takes no commands for a moment without having lost its leader: this node is that leader, or the range
   // splits, merges or has just been replaced. While all its nodes answer, it only passes from one leader to the next.
   virtual bool counts_as_led(RangeId /*range*/) const { return false; }
+  // Asks the session of a command that is about to be sent. `has_moved`: it was queued for another range. True: the
+  // session has taken it back, because it must wait for earlier commands or one of those has failed.
+  virtual bool try_return_to_session(const OwnedCommand& /*command*/, bool /*has_moved*/) { return false; }
   virtual bool leads(RangeId range) = 0;
   // Runs the command on the local leader. True: `reply` holds the answer; false: it comes by deliver().
   virtual bool execute_here(RangeId range, const CommandCall& call, std::string& reply) = 0;

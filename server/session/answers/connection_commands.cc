@@ -172,6 +172,14 @@ void unwatch(const ConnectionCall& call) {
 constexpr std::string_view kUnknownLevel =
     "ERR the consistency is one of DEFAULT, STRONG, ALL, QUORUM, LOCAL, THREE, TWO, ONE and SESSION";
 
+void set_pipeline_order(const ConnectionCall& call) {
+  const bool by_key = equals_ignoring_case(call.argv.back(), "KEY");
+  if (!by_key && !equals_ignoring_case(call.argv.back(), "CONNECTION"))
+    return call.reply.error("ERR the order is CONNECTION or KEY");
+  call.client.orders_only_keys = by_key;
+  call.reply.ok();
+}
+
 void get_or_set_client_consistency(const ConnectionCall& call) {
   if (call.argv.size() == 1) {
     call.reply.array(2);
@@ -179,6 +187,7 @@ void get_or_set_client_consistency(const ConnectionCall& call) {
     return call.reply.bulk(to_string(call.client.writes));
   }
   if (call.argv.size() > 3) return call.reply.error("ERR wrong number of arguments for 'cairn.consistency' command");
+  if (equals_ignoring_case(call.argv[1], "ORDER")) return set_pipeline_order(call);
   const auto reads = parse_consistency(call.argv[1]), writes = parse_consistency(call.argv.back());
   if (!reads || !writes) return call.reply.error(kUnknownLevel);
   // Prefix rules may give the keys of this connection to any keyspace. Each command is checked again.

@@ -95,6 +95,12 @@ class ReplyQueue {
   // True until its reply is complete.
   bool is_open(uint64_t sequence) const { return contains(sequence) && !at(sequence).done; }
 
+  // Returns the sequence of the scattered command of which `sequence` is a part, and otherwise `sequence` itself.
+  // Requires: its reply has not left.
+  uint64_t command_of(uint64_t sequence) const {
+    return at(sequence).parent == kNoParent ? sequence : at(sequence).parent;
+  }
+
   // A scattered command: a parent slot followed by `parts` part slots (parent + 1 ...). The parent's reply is
   // merged when the last part has come.
   uint64_t open_scatter(std::vector<uint32_t>& part_of_key, uint32_t parts, size_t request_bytes,

@@ -63,6 +63,7 @@ struct ClientState {
   std::string library_name, library_version;
   bool read_only = false;  // After READONLY, followers may answer the client's reads.
   Consistency reads = Consistency::kDefault, writes = Consistency::kDefault;  // CAIRN.CONSISTENCY sets these.
+  bool orders_only_keys = false;                                              // CAIRN.CONSISTENCY ORDER KEY
   bool no_evict = false, no_touch = false;
   bool replies_off = false;  // CLIENT REPLY OFF
   bool skip_next = false;    // CLIENT REPLY SKIP was the last command

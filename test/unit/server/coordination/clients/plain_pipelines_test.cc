@@ -1,0 +1,145 @@
+// The commands of a plain client take effect in the order of its connection, whatever their ranges.
+#include <catch2/catch.hpp>
+
+#include "test/support/quiet_range.h"
+
+namespace cairn::server {
+namespace {
+
+const std::string kBehind = "-" + std::string(kBehindFailure) + "\r\n";
+
+// The keys `a`, `b`, `c` and `d` lie in four ranges.
+struct SpreadKeys : test::TestCluster {
+  explicit SpreadKeys(uint32_t node_count = 3)
+      : TestCluster({.nodes = node_count}, [](size_t /*node*/, NodeOptions& options) {
+          options.balance = false;
+          options.ranges = 4;
+          options.wait_for_leader = 2 * kSecond;
+        }) {}
+
+  uint64_t transactions() const {
+    uint64_t count = 0;
+    for (const test::HarnessNode* one : nodes) count += one->node ? one->node->admin().transactions().committed : 0;
+    return count;
+  }
+  Words ask_all(Session& session, const Commands& commands) {
+    send(session, commands);
+    return replies(session, commands.size());
+  }
+  // The key stays busy until `h.background_hangs` is false again.
+  Session& occupy(const std::string& key) {
+    Session& session = client(leader_of(key));
+    h.background_hangs = true;
+    send(session, {test::QuietRange::long_script("return redis.call('INCR', KEYS[1])", key)});
+    h.run_for(kSecond / 2);
+    return session;
+  }
+};
+
+TEST_CASE("a command that waits holds up the later commands of its connection, in any range") {
+  SpreadKeys cluster(GENERATE(1U, 3U));
+  const std::string later = GENERATE("b", "{a}other");
+  const bool is_ordered = GENERATE(true, false);
+  Session &pipeline = cluster.client(*cluster.nodes.back()), &observer = cluster.client(*cluster.nodes.front());
+  if (!is_ordered) REQUIRE(cluster.ask(pipeline, {"CAIRN.CONSISTENCY", "ORDER", "KEY"}) == "+OK\r\n");
+  cluster.occupy("a");
+  SpreadKeys::send(pipeline, {{"INCR", "a"}, {"SET", later, "1"}});
+  cluster.h.run_for(kSecond);
+  CHECK(cluster.ask(observer, {"EXISTS", later}) == (is_ordered || later != "b" ? ":0\r\n" : ":1\r\n"));
+  cluster.h.background_hangs = false;
+  CHECK(cluster.replies(pipeline, 2) == SpreadKeys::Words{":2\r\n", "+OK\r\n"});
+}
+
+TEST_CASE_METHOD(SpreadKeys, "a pipeline over many ranges is one transaction, and each command has its own reply") {
+  Session& session = client(*nodes.at(GENERATE(0U, 1U, 2U)));
+  CHECK(ask_all(session, {{"SET", "a", "x"},
+                          {"RPUSH", "b", "y"},
+                          {"INCR", "a"},
+                          {"GET", "b"},
+                          {"EVAL", "return redis.call('INCR', KEYS[1])", "1", "c"},
+                          {"GET", "a"}}) ==
+        Words{"+OK\r\n", ":1\r\n", "-ERR value is not an integer or out of range\r\n",
+              "-WRONGTYPE Operation against a key holding the wrong kind of value\r\n", ":1\r\n", test::bulk("x")});
+  CHECK(transactions() >= 4);
+  const uint64_t before = transactions();
+  CHECK(ask_all(session, {{"GET", "a"}, {"GET", "d"}, {"EXISTS", "b"}, {"GET", "c"}}) ==
+        Words{test::bulk("x"), "$-1\r\n", ":1\r\n", test::bulk("1")});
+  CHECK_THAT(ask_all(session, {{"GET", "a"}, {"GET", "b"}, {"GET", "c"}})[1], Catch::StartsWith("-WRONGTYPE"));
+  CHECK(ask_all(session, {{"SET", "a", "1"}, {"SET", "{a}1", "1"}, {"SET", "b", "1"}}).back() == "+OK\r\n");
+  CHECK(transactions() == before);
+}
+
+TEST_CASE("the ranges of a single node need no transaction for a pipeline") {
+  SpreadKeys cluster(1);
+  Session& session = cluster.client(*cluster.nodes[0]);
+  CHECK(cluster.ask_all(session, {{"SET", "a", "1"}, {"SET", "b", "2"}, {"SET", "c", "3"}, {"GET", "a"}}).back() ==
+        test::bulk("1"));
+  CHECK(cluster.transactions() == 0);
+}
+
+TEST_CASE_METHOD(SpreadKeys, "overwriting collections in a run leaves none of their elements") {
+  Session& session = client(*nodes[0]);
+  for (const char* key : {"a", "b", "c"})
+    REQUIRE(ask(session, test::QuietRange::numbered({"SADD", key}, 2000)) == ":2000\r\n");
+  ask_all(session, {{"SET", "a", "1"}, {"SETEX", "b", "100", "1"}, {"SET", "c", "1", "EX", "100"}});
+  CHECK(ask_all(session, {{"SET", "a", "2", "NX", "GET"}, {"DEL", "b"}, {"TTL", "c"}, {"SCARD", "b"}}) ==
+        Words{test::bulk("1"), ":1\r\n", ":100\r\n", ":0\r\n"});
+}
+
+TEST_CASE_METHOD(SpreadKeys,
+                 "a failure of the cluster refuses the rest of the pipeline at once, and no later command") {
+  test::HarnessNode& survivor = *nodes[0];
+  Session& session = client(survivor);
+  stop(*nodes[1]);
+  stop(*nodes[2]);
+  h.run_for(5 * kSecond);
+  const Commands pipeline{{"SET", "a", "1"}, {"SET", "b", "1"}, {"PING"}, {"MSET", "c", "1", "d", "1"},
+                          {"MULTI"},         {"INCR", "c"},     {"EXEC"}, {"GET", "d"}};
+  send(session, pipeline);
+  const Words got = replies(session, pipeline.size(), 3 * kSecond);
+  CHECK_THAT(got[0], Catch::StartsWith("-CLUSTERDOWN no leader"));
+  CHECK(Words(got.begin() + 1, got.end()) ==
+        Words{kBehind, "+PONG\r\n", kBehind, "+OK\r\n", "+QUEUED\r\n", kBehind, kBehind});
+  start(*nodes[1]);
+  start(*nodes[2]);
+  wait_until_ready();
+  CHECK(ask(session, {"EXISTS", "a", "b", "c", "d"}) == ":0\r\n");
+}
+
+TEST_CASE_METHOD(SpreadKeys, "commands that still lie in the socket count as pipelined behind a failure") {
+  Session& session = client(*nodes[0]);
+  bool has_unread = true;
+  session.watch_unread_input(has_unread);
+  stop(*nodes[1]);
+  stop(*nodes[2]);
+  h.run_for(5 * kSecond);
+  REQUIRE_THAT(ask(session, {"SET", "a", "1"}), Catch::StartsWith("-CLUSTERDOWN no leader"));
+  start(*nodes[1]);
+  start(*nodes[2]);
+  wait_until_ready();
+  has_unread = false;
+  CHECK(ask(session, {"SET", "b", "1"}) == kBehind);
+  CHECK(ask(session, {"SET", "b", "1"}) == "+OK\r\n");
+  stop_all();
+}
+
+TEST_CASE_METHOD(SpreadKeys, "a message is published only after the writes before it in its pipeline") {
+  Session &subscriber = client(*nodes[0]), &publisher = client(*nodes[1]);
+  REQUIRE_THAT(ask(subscriber, {"SUBSCRIBE", "news"}), Catch::Contains("subscribe"));
+  const std::string key = GENERATE("a", "b");  // Messages are ordered in the range of `b`.
+  occupy(key);
+  send(publisher, {{"INCR", key}, {"PUBLISH", "news", "counted"}});
+  CHECK(receive(subscriber, kSecond).empty());
+  h.background_hangs = false;
+  CHECK_THAT(receive(subscriber), Catch::Contains("counted"));
+}
+
+TEST_CASE_METHOD(SpreadKeys, "the order of a connection is CONNECTION or KEY") {
+  Session& session = client(*nodes[0]);
+  CHECK(ask(session, {"CAIRN.CONSISTENCY", "order", "connection"}) == "+OK\r\n");
+  CHECK(ask(session, {"CAIRN.CONSISTENCY", "ORDER"}) == "-ERR the order is CONNECTION or KEY\r\n");
+  CHECK(ask(session, {"CAIRN.CONSISTENCY", "ORDER", "slot"}) == "-ERR the order is CONNECTION or KEY\r\n");
+}
+
+}  // namespace
+}  // namespace cairn::server
