@@ -16,15 +16,14 @@
 #include "base/trace_id.h"
 #include "base/types.h"
 #include "config/settings/redirect.h"
-#include "server/call/command_call.h"
 #include "server/call/copy_request.h"
 #include "server/call/keyspace_choices.h"
-#include "server/call/lane.h"
 #include "server/commands/command.h"
 #include "server/commands/consistency.h"
 
 namespace cairn::server {
 
+class OwnedCommand;
 class SessionHub;
 
 // The reply of a command that would have had to wait although its client has closed its side of the connection.
@@ -42,17 +41,29 @@ struct ReplySlot {
   Instant* served_at = nullptr;  // A reply at once may bring its time along, which saves a look at the clock.
   bool no_touch = false;         // See ReplyTarget.
   bool follows_map = false;      // See ReplyTarget.
-
-  ReplyTarget target() const {
-    return {{ReplyAddress::Kind::kSession, {}, session, sequence}, consistency, false, no_touch, trace, 0, follows_map};
-  }
-  static ReplySlot of(const ReplyTarget& target) {
-    return {target.id, target.sequence, target.consistency, target.trace, nullptr, target.no_touch, target.follows_map};
-  }
 };
 
 // As the slot of a KeyPlace: the keys may be in any ranges of the keyspace, and the command runs as a transaction.
 inline constexpr uint16_t kAcrossRanges = 0xFFFF;
+
+// A lane is a way on which commands of one connection keep their order without waiting for each other's replies
+// (docs/design/commands.md#the-order-of-a-pipeline).
+struct Lane {
+  enum class Kind : uint8_t {
+    kAlone,  // Nothing may be under way beside the command, as when its range is not known yet.
+    kRange,  // The leader of `range` keeps the order.
+    kSlots,  // The client spreads its commands over the nodes, and so can rely only on the order within each slot.
+    kKeys,   // The client or the keyspace has chosen speed, and only commands on the same key keep their order.
+  };
+
+  Kind kind = Kind::kAlone;
+  RangeId range = {};
+  // This node is the only voter of the range. All such ranges commit together, with one write of the node's log.
+  bool is_local = false;
+  bool has_all_keys = false;  // The keyspace has no other range.
+
+  bool orders_connection() const { return kind == Kind::kAlone || kind == Kind::kRange; }
+};
 
 // Why a blocking command ends without what it waits for.
 enum class Unblock : uint8_t { kTimeout, kError, kClosed };
@@ -96,9 +107,10 @@ class CommandSink {
   // of one session for one range are run in call order.
   virtual bool execute(const CommandSpec& spec, Argv argv, KeyPlace place, ReplySlot where, int proto,
                        RespWriter& reply) = 0;
-  // Runs consecutive commands of one session and keyspace as one transaction, in which each has its own reply. If they
-  // cannot run together, they come back through Session::take_back_run(). Requires: runs_across_ranges().
-  virtual void execute_run(std::vector<OwnedCommand> /*run*/) {}  // NOLINT(performance-unnecessary-value-param)
+  // Runs consecutive commands of one session and keyspace as one transaction, in which each has its own reply. The
+  // sink takes them out of `run`. If they cannot run together, they come back through Session::take_back_run().
+  // Requires: runs_across_ranges().
+  virtual void execute_run(std::vector<OwnedCommand>& /*run*/) {}
   // Returns the lane of a command on this place. For `key` see ordering_key().
   virtual Lane lane_of(KeyPlace /*place*/, std::string_view /*key*/) const {
     return {.kind = Lane::Kind::kRange, .has_all_keys = true};

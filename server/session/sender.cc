@@ -10,6 +10,7 @@
 #include "server/commands/once.h"
 #include "server/resp/messages.h"
 #include "server/resp/script_error.h"
+#include "server/session/connection/reply_slots.h"
 #include "server/session/connection_commands.h"
 
 namespace cairn::server {
@@ -140,7 +141,7 @@ void CommandSender::track_reads_for_client_caching(const CommandSpec& spec, Argv
 [[gnu::always_inline]] inline bool CommandSender::execute_in_order(const CommandSpec& spec, Argv argv, KeyPlace place,
                                                                    const ReplySlot& where, RespWriter& reply) {
   if (order_.try_start(spec, argv, place, where)) return sink_.execute(spec, argv, place, where, client_.proto, reply);
-  order_.enqueue({&spec, argv, place, static_cast<uint8_t>(client_.proto), where.target(), &hub_.long_command});
+  order_.enqueue({&spec, argv, place, static_cast<uint8_t>(client_.proto), target_of(where), &hub_.long_command});
   return false;
 }
 
@@ -151,7 +152,7 @@ void CommandSender::start_queued_commands() {
   for (size_t steps = 0; steps < kStepsAtOnce && order_.has_step(); ++steps) {
     PipelineOrder::Step step = order_.take_step();
     if (!step.run.empty()) {
-      sink_.execute_run(std::move(step.run));
+      sink_.execute_run(step.run);
     } else if (!step.refusal.empty()) {
       deliver(step.command.target().sequence, error_reply(step.refusal));
     } else if (step.command) {
@@ -169,7 +170,7 @@ void CommandSender::execute_queued(const OwnedCommand& command, std::vector<std:
   if (call.whole != nullptr) hub_.long_command = *call.whole;
   reply.clear();
   RespWriter writer(reply, call.proto);
-  const bool replied = sink_.execute(*call.spec, call.argv, call.place, ReplySlot::of(call.target), call.proto, writer);
+  const bool replied = sink_.execute(*call.spec, call.argv, call.place, slot_of(call.target), call.proto, writer);
   if (call.whole != nullptr) hub_.long_command.reset();
   if (replied) deliver(call.target.sequence, reply);
 }

@@ -5,7 +5,7 @@
 
 #include "server/session/accounting.h"
 #include "server/session/connection/key_locator.h"
-#include "server/session/pipeline_order.h"
+#include "server/session/connection/pipeline_order.h"
 #include "server/session/traced_command.h"
 
 namespace cairn::server {

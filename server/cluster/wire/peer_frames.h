@@ -58,7 +58,7 @@ enum class FrameKind : uint8_t {
   kReplyBundle = 53,
   kScriptText = 54,  // server/routing/forward/script_texts.h
   kForwardWithoutTexts = 55,
-  kWitnessRequest = 60,  // witness_frames.h
+  kWitnessRequest = 60,  // server/node/data_plane/witness_frames.h
   kWitnessReply = 61,
 };
 inline constexpr size_t kRelayHeaderMax = 64;             // what a node that passes a frame on adds

@@ -16,6 +16,7 @@
 #include "server/ranges/ranges.h"
 #include "server/replica/commit/ack_gate.h"
 #include "server/replica/replica.h"
+#include "server/session/connection/reply_slots.h"
 #include "server/session/session.h"
 #include "sharding/key_encoding.h"
 
@@ -179,7 +180,7 @@ CommandRouter::Admission CommandRouter::admit_queue_or_refuse(CommandCall& call,
 
 bool CommandRouter::execute(const CommandSpec& spec, Argv argv, KeyPlace place, ReplySlot where, int proto,
                             RespWriter& reply) {
-  CommandCall call{&spec,          argv, place, static_cast<uint8_t>(proto), where.target(), &hub_.long_command,
+  CommandCall call{&spec,          argv, place, static_cast<uint8_t>(proto), target_of(where), &hub_.long_command,
                    where.served_at};
   counters_.commands.add_owned();
   if (hub_.key_sample.count()) [[unlikely]]
@@ -210,7 +211,7 @@ bool CommandRouter::execute(const CommandSpec& spec, Argv argv, KeyPlace place, 
   return false;
 }
 
-void CommandRouter::execute_run(std::vector<OwnedCommand> run) {
+void CommandRouter::execute_run(std::vector<OwnedCommand>& run) {
   counters_.commands.add_owned(run.size());
   std::vector<std::string_view> argv;
   for (const OwnedCommand& command : run) {
@@ -312,7 +313,7 @@ bool CommandRouter::await_copies(const CopyRequest& request, const WrittenSlots&
   wanted.early = can_be_acked_before_commit(written);
   if (!ranges.empty())
     blocked_.add_and_start_first_attempt(
-        std::make_shared<ReplicationWait>(blocked_, ReplySlot{where.session, where.sequence}.target(), wanted, ranges));
+        std::make_shared<ReplicationWait>(blocked_, target_of({where.session, where.sequence}), wanted, ranges));
   return !ranges.empty();
 }
 

@@ -59,7 +59,7 @@ class CommandRouter final : DataPlanePart, public CommandSink {
   bool await_blocks(uint64_t session) override;
   bool execute(const CommandSpec& spec, Argv argv, KeyPlace place, ReplySlot where, int proto,
                RespWriter& reply) override;
-  void execute_run(std::vector<OwnedCommand> run) override;
+  void execute_run(std::vector<OwnedCommand>& run) override;
   Lane lane_of(KeyPlace place, std::string_view key) const override;
   bool has_waiting_command(uint64_t session, RangeId range) override;
   bool has_leader(RangeId range) override { return range_router_.expected_leader(range).value != 0; }

@@ -26,6 +26,7 @@
 #include "server/replica/replica.h"
 #include "server/resp/messages.h"
 #include "server/routing/range_broadcast.h"
+#include "server/session/connection/reply_slots.h"
 #include "server/session/session.h"
 #include "sharding/slot.h"
 
@@ -95,7 +96,7 @@ bool has_merge_under_way(const Directory& directory, KeyspaceId keyspace) {
 }  // namespace
 
 void CommandRouter::execute_everywhere(const CommandSpec& spec, Argv argv, KeyPlace place, ReplySlot where, int proto) {
-  CommandCall call{&spec, argv, place, static_cast<uint8_t>(proto), where.target()};
+  CommandCall call{&spec, argv, place, static_cast<uint8_t>(proto), target_of(where)};
   std::string bytes;
   RespWriter reply(bytes, proto);
   const Admission admission = admit_queue_or_refuse(call, Way::kAllRanges, reply);
@@ -116,8 +117,7 @@ bool CommandRouter::scan_at_once(Argv argv, KeyPlace place, uint64_t session, Re
   (void)parse_scan_cursor(argv[1], cursor);
   place.slot = slot_of_cursor(position_of_cursor(place.keyspace, level(), cursor));
   Replica* replica = ranges_.at(place);
-  const CommandCall call{&kScanAtOnceCommand, argv, place, static_cast<uint8_t>(reply.proto()),
-                         ReplySlot{session}.target()};
+  const CommandCall call{&kScanAtOnceCommand, argv, place, static_cast<uint8_t>(reply.proto()), target_of({session})};
   if (replica == nullptr || !replica->leads() || replica->convergent() || covers_only_own_slots(call) ||
       is_load(replica->retention().import))
     return false;

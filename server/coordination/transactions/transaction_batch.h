@@ -10,7 +10,7 @@
 
 #include "server/call/command_call.h"
 #include "server/commands/keys.h"
-#include "server/session/pipeline_order.h"
+#include "server/session/connection/pipeline_order.h"
 
 namespace cairn::server {
 

@@ -15,7 +15,7 @@
 
 #include "consensus/replicated_log.h"
 #include "server/cluster/state/data_plane_part.h"
-#include "server/cluster/wire/witness_frames.h"
+#include "server/node/data_plane/witness_frames.h"
 
 namespace cairn::server {
 

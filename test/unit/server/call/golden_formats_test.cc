@@ -11,7 +11,6 @@
 #include "server/cluster/wire/probe_frames.h"
 #include "server/cluster/wire/range_sizes.h"
 #include "server/cluster/wire/replica_report.h"
-#include "server/cluster/wire/witness_frames.h"
 #include "server/commands/index/maintenance_step.h"
 #include "server/commands/index/query_pages.h"
 #include "server/commands/index/status_page.h"
@@ -20,6 +19,7 @@
 #include "server/commands/series/search/key_page.h"
 #include "server/commands/series/search/plot.h"
 #include "server/commands/series/search/search.h"
+#include "server/node/data_plane/witness_frames.h"
 #include "server/ranges/convergent/values/notes.h"
 
 namespace cairn::server {

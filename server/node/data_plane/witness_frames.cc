@@ -1,4 +1,4 @@
-#include "server/cluster/wire/witness_frames.h"
+#include "server/node/data_plane/witness_frames.h"
 
 #include "base/fields.h"
 #include "server/cluster/wire/frame_codec.h"

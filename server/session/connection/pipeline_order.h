@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "base/lazy_queue.h"
+#include "server/call/command_call.h"
 #include "server/call/command_sink.h"
 #include "server/commands/keys.h"
 #include "server/session/buffers/input_buffer.h"

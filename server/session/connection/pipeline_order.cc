@@ -1,4 +1,4 @@
-#include "server/session/pipeline_order.h"
+#include "server/session/connection/pipeline_order.h"
 
 #include <algorithm>
 
