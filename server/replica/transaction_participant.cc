@@ -87,6 +87,12 @@ ReplyDelivery write_step_reply(RespWriter& reply, std::string_view text) {
   return ReplyDelivery::kWritten;
 }
 
+// A time far in the future is ignored.
+void raise_script_time(ReplicaState& replica, uint64_t time_us) {
+  if (time_us > replica.script_us && time_us / 1000 <= replica.loop.wall_ms() + RangeClock::kFarAheadMs)
+    replica.script_us = time_us;
+}
+
 NodeId coordinator_of_transaction(std::string_view transaction) { return {Decoder(transaction).varint()}; }
 
 }  // namespace
@@ -94,6 +100,8 @@ NodeId coordinator_of_transaction(std::string_view transaction) { return {Decode
 void TransactionParticipant::begin() {
   CAIRN_ASSERT(!begun_ && holds_nothing());
   begun_ = true;
+  // The former leader's clock may be ahead, and its scripts may have seen any TIME within its last stamp.
+  raise_script_time(replica_, replica_.clock.newest_ms() * 1000 + 999);
   if (CAIRN_PLANTED("serve-before-intents")) return;
   const Instant now = replica_.loop.now();
   for (const auto& [id, record] : replica_.intents.records()) {
@@ -496,11 +504,9 @@ ReplyDelivery TransactionParticipant::write_intent_or_commit(const CommandCall& 
   return runner_.conclude(call, reply, start, result, waiting);
 }
 
-// Ensures that the next script here sees a later TIME than the transaction did. A time far in the future is ignored.
+// Ensures that the next script here sees a later TIME than the transaction did.
 void TransactionParticipant::advance_script_clock(const TransactionStep& step) {
-  const uint64_t time_us = numeric_step_argument(step, StepWord::kScriptTime);
-  if (time_us > replica_.script_us && time_us / 1000 <= replica_.loop.wall_ms() + RangeClock::kFarAheadMs)
-    replica_.script_us = time_us;
+  raise_script_time(replica_, numeric_step_argument(step, StepWord::kScriptTime));
 }
 
 // Whether the coordinator used outdated index definitions in a way that may have produced wrong index updates.

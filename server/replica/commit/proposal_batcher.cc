@@ -257,6 +257,11 @@ void ProposalBatcher::propose_as_separate_entry(const CommandCall& call, std::st
 
 bool ProposalBatcher::append_batch_to_log(std::string payload) {
   if (feed_.open_bytes() != 0) feed_.append_captured_events(payload);
+  // The next leader's TIME continues behind the stamp, and TIME advances during a turn. But a TIME that has come from
+  // another node's clock must not let keys expire early.
+  if (const uint64_t script_ms = replica_.script_us / 1000;
+      script_ms > turn_ms_ && script_ms <= std::max(turn_ms_ + 1, replica_.loop.wall_ms()))
+    turn_ms_ = script_ms;
   const uint64_t stamp = std::max(turn_ms_, replica_.clock.newest_ms());
   const bool answerable =
       (!replica_.convergent() && replica_.range.value != 0) || replica_.write_receipts.open_bytes() > 0;
