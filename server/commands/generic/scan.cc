@@ -238,7 +238,6 @@ EvalStatus scan_at_once(EvalContext& ctx, Argv argv) {
   }
   if (is_kept_cursor(cursor)) return EvalStatus::kNeedsRows;
   cursor = position_of_cursor(ctx.keyspace, ctx.rows.level, cursor);
-  if (slot_of_cursor(cursor) != ctx.slot) return EvalStatus::kNeedsRows;  // It may begin in another range.
   KeysFound found(ctx, options);
   std::string after;
   if (walk_keys(ctx, options, cursor, after, found) != RowState::kFound || !after.empty())

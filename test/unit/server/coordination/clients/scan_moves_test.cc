@@ -50,9 +50,9 @@ TEST_CASE_METHOD(Scanning, "a SCAN that runs across a conversion returns every k
   }));
   const bool in_script = GENERATE(false, true);
   CAPTURE(from, to, prefix, in_script);
-  create_keyspace({.strategy = {}, .sharding = from});
+  create_keyspace({.strategy = {}, .number = 20, .sharding = from});
   Session& session = client(leader());
-  REQUIRE(last_reply(session, {{"SELECT", "16"}}) == "+OK\r\n");
+  REQUIRE(last_reply(session, {{"SELECT", "20"}}) == "+OK\r\n");
   fill(session, prefix);
   std::string cursor = "0";
   for (int pages = 0; pages < 6; ++pages) cursor = page(session, {"SCAN"}, cursor);
@@ -62,11 +62,12 @@ TEST_CASE_METHOD(Scanning, "a SCAN that runs across a conversion returns every k
   conversion.keyspace = KeyspaceRecord{.strategy = {}, .name = "other", .sharding = to, .ranges = 1}.encode();
   order({.kind = Request::Kind::kBeginKeyMove, .serial = 1, .text = conversion.encode()});
   wait([&] { return !first_running().directory().key_moves().ended.empty(); }, "the conversion");
+  REQUIRE(first_running().directory().key_moves().ended.front().outcome == KeyMove::Outcome::kDone);
   const Words script{"EVAL", "return redis.call('SCAN', unpack(ARGV))", "0"};
   const auto before = seen;
   for (test::HarnessNode* node : nodes) {
     Session& resumed = client(*node);
-    REQUIRE(last_reply(resumed, {{"SELECT", "16"}}) == "+OK\r\n");
+    REQUIRE(last_reply(resumed, {{"SELECT", "20"}}) == "+OK\r\n");
     seen = before;
     scan_to_end(resumed, in_script ? script : Words{"SCAN"}, cursor);
     CHECK(unseen() == 0);
