@@ -234,7 +234,7 @@ TEST_CASE_METHOD(Shop, "documents beyond the limits of postings match queries li
           {"xx*", "[1 large]"},
           {"@t:{" + long_tag + "2}", "[1 long2]"},
           {"@t:{" + long_tag + "*}", "[2 long1 long2]"}});
-  CHECK(ask("SEARCH", "w1 " + repeated_text("-*zz* ", 200)).starts_with("ERR the query takes too much work"));
+  CHECK(ask("SEARCH", "w1 " + repeated_text("(-*zz*) ", 200)).starts_with("ERR the query takes too much work"));
   hashes = {{"huge", {{"w", std::string(kMatchedBytesMax + 1, 'x')}, {"n", "1"}}}};
   expect("SEARCH", ";NOCONTENT", {{"@n:[1 1]", "[1 huge]"}});
   CHECK(ask("SEARCH", "xx*").starts_with("ERR the query needs a field that has more than"));
@@ -279,8 +279,8 @@ TEST_CASE_METHOD(Shop, "each clause of a query finds its documents") {
           {"\"fox in brown\"", "[1 b]"},
           {"(@w:'fox bro*')", "[2 a b]"},
           {"'brown fox';DIALECT;2", "[1 a]"},
-          {"@v:quick fox | ärger", "[1 b]"},
-          {"-fox quick", "[1 c]"},
+          {"@v:quick fox | ärger;DIALECT;2", "[1 b]"},
+          {"-fox quick;DIALECT;2", "[1 c]"},
           {"-( (@t:{red}) | (@n:[1 +inf]) )", "[1 d]"},
           {"(-@t:{red})", "[2 c d]"},
           {"*;INKEYS;3;d;a;d", "[2 a d]"}});

@@ -72,9 +72,9 @@ TEST_CASE("KEYS of a cluster client lists each key on one node") {
 
 TEST_CASE("KEYS with a prefix needs only the ranges of that prefix in an ordered keyspace") {
   RenamedKey c;
-  c.create_keyspace({.strategy = {}, .sharding = Sharding::kRange});
+  c.create_keyspace({.strategy = {}, .number = 20, .sharding = Sharding::kRange});
   Session& session = c.client(*c.nodes[0]);
-  REQUIRE(c.last_reply(session, {{"SELECT", "16"}, {"MSET", "a", "1", "m", "1", "m1", "1", "n", "1", "z", "1"}}) ==
+  REQUIRE(c.last_reply(session, {{"SELECT", "20"}, {"MSET", "a", "1", "m", "1", "m1", "1", "n", "1", "z", "1"}}) ==
           "+OK\r\n");
   c.order({.kind = Request::Kind::kSplit, .range = c.range, .text = "c"});
   c.h.run_for(3 * kSecond);
