@@ -23,9 +23,11 @@ constexpr auto kGatedFeatures = std::to_array<GatedFeature>({
     {kLastingTokensLevel,
      "a range remembers through restarts for how long it was down, and keeps its tokens that much longer"},
     {kStoredSettingsLevel, "[cluster settings](../operating/configuration.md#change-a-running-cluster) are stored"},
+    {kScriptReadsLevel, "client-side caching tracks the keys that a script reads without declaring them"},
     {kGeneratedSecretLevel, "a password also closes the peer port of nodes without `peer.secret`"},
     {kClusterPauseLevel, "CLIENT PAUSE pauses the cluster"},
     {kPrimaryZoneLevel, "keyspaces follow the cluster's [primary zone](../operating/two-data-centers.md)"},
+    {kWholeScansLevel, "[SCAN](../using/clients.md#scan) misses no key when slots move or a keyspace is converted"},
     {kExactExportsLevel, "exports for Redis 8.8 and Valkey 9"},
     {kOutgrownKeyspacesLevel, "a small keyspace merges when a transaction is too large for several ranges"},
 });

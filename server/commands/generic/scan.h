@@ -12,7 +12,6 @@
 
 namespace cairn::server {
 
-inline constexpr uint32_t kWholeScansLevel = 34;
 inline constexpr uint64_t kScanCursorEnd = uint64_t{16384} << 32;  // behind every position of a key
 // The bit of a cursor whose position is kept. All stay below 2^53, because some clients keep them in doubles.
 inline constexpr uint64_t kKeptCursor = uint64_t{1} << 52;

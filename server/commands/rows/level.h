@@ -14,9 +14,11 @@ inline constexpr uint32_t kIndexRepairsLevel = 34;
 inline constexpr uint32_t kStandbyMetadataLevel = 34;
 inline constexpr uint32_t kLastingTokensLevel = 34;
 inline constexpr uint32_t kStoredSettingsLevel = 34;
+inline constexpr uint32_t kScriptReadsLevel = 34;
 inline constexpr uint32_t kGeneratedSecretLevel = 34;
 inline constexpr uint32_t kClusterPauseLevel = 34;
 inline constexpr uint32_t kPrimaryZoneLevel = 34;
+inline constexpr uint32_t kWholeScansLevel = 34;
 inline constexpr uint32_t kExactExportsLevel = 34;
 inline constexpr uint32_t kOutgrownKeyspacesLevel = 34;
 

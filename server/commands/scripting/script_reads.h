@@ -8,8 +8,6 @@
 
 namespace cairn::server {
 
-inline constexpr uint32_t kScriptReadsLevel = 34;
-
 // Identifies a script call to the ClientTracking of its own node. Other nodes only pass it back.
 struct TrackedCall {
   uint64_t session = 0, sequence = 0;
