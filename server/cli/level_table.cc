@@ -26,11 +26,13 @@ constexpr auto kGatedFeatures = std::to_array<GatedFeature>({
     {kStoredReceiptsLevel, "the outcome of a write in doubt is found after restarts, snapshots and merges"},
     {kPipelineRunsLevel, "pipelines over several ranges share commits, and their GETs take no locks"},
     {kStoredSettingsLevel, "[cluster settings](../operating/configuration.md#change-a-running-cluster) are stored"},
+    {kScriptReadsLevel, "client-side caching tracks the keys that a script reads without declaring them"},
     {kGeneratedSecretLevel, "a password also closes the peer port of nodes without `peer.secret`"},
     {kClusterPauseLevel, "CLIENT PAUSE pauses the cluster"},
     {kMessageLossLevel,
      "a failover closes the subscribers that [may have missed a message](../using/messages.md#lost-messages)"},
     {kPrimaryZoneLevel, "keyspaces follow the cluster's [primary zone](../operating/two-data-centers.md)"},
+    {kWholeScansLevel, "[SCAN](../using/clients.md#scan) misses no key when slots move or a keyspace is converted"},
     {kExactExportsLevel, "exports for Redis 8.8 and Valkey 9"},
     {kOutgrownKeyspacesLevel, "a small keyspace merges when a transaction is too large for several ranges"},
 });

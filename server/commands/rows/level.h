@@ -17,10 +17,12 @@ inline constexpr uint32_t kLastingTokensLevel = 34;
 inline constexpr uint32_t kStoredReceiptsLevel = 34;
 inline constexpr uint32_t kStoredSettingsLevel = 34;
 inline constexpr uint32_t kPipelineRunsLevel = 34;
+inline constexpr uint32_t kScriptReadsLevel = 34;
 inline constexpr uint32_t kGeneratedSecretLevel = 34;
 inline constexpr uint32_t kClusterPauseLevel = 34;
 inline constexpr uint32_t kMessageLossLevel = 34;
 inline constexpr uint32_t kPrimaryZoneLevel = 34;
+inline constexpr uint32_t kWholeScansLevel = 34;
 inline constexpr uint32_t kExactExportsLevel = 34;
 inline constexpr uint32_t kOutgrownKeyspacesLevel = 34;
 
