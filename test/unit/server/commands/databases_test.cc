@@ -37,6 +37,7 @@ struct ClearedRange : test::QuietRange {
           options.whole = false;
           options.ranges = 1;
           options.store.hot_row_bytes = 0;
+          options.failures.lease_reads = true;  // The flush must not first wait for a read of the system range.
         }) {}
   // The flush overtakes a command of the writer, which continues while the flush is not committed yet. Returns the
   // reply to that command.

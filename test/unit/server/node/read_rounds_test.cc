@@ -18,6 +18,7 @@ struct ConfirmedReads : TestCluster {
     REQUIRE(ask(leader, {"SET", "key", "v"}) == "+OK\r\n");
     h.run_for(100 * kMillisecond);
   }
+  ~ConfirmedReads() { stop_all(); }
 
   const server::ReplicaMetrics& counts() const { return leader.node->data_plane().counters().replica; }
   // Counts the frames of a kind that the leader sends from now on.
@@ -26,7 +27,11 @@ struct ConfirmedReads : TestCluster {
       frames += server::frame_kind(frame) == static_cast<uint8_t>(kind) ? 1 : 0;
     });
   }
-  ~ConfirmedReads() { stop_all(); }
+  // Returns the reply if it comes within the limit. The event makes the node send its frames before any time passes.
+  std::string get_within(HarnessNode& node, Duration limit) {
+    h.machine.loop.post([] {});
+    return ask(node, {"GET", "key"}, limit);
+  }
 
   HarnessNode& leader = leader_of("key");
   std::vector<HarnessNode*> followers;
@@ -42,11 +47,12 @@ TEST_CASE_METHOD(ConfirmedReads, "a read that one of three voters forwards needs
   CHECK(frames == 0);
 }
 
-TEST_CASE("of five voters, a leader and the forwarding node confirm no read by themselves") {
+TEST_CASE("of five voters, a leader and the forwarding node confirm no read by themselves",
+          "[one-witness-is-a-quorum]") {
   ConfirmedReads c(5);
   CHECK(c.ask(*c.followers[0], {"GET", "key"}) == c.kValue);
   for (size_t i = 1; i < c.followers.size(); ++i) c.cut_link(c.leader, *c.followers[i]);
-  CHECK(c.ask(*c.followers[0], {"GET", "key"}, 100 * kMillisecond).empty());
+  CHECK(c.get_within(*c.followers[0], 100 * kMillisecond).empty());
 }
 
 TEST_CASE("the reads of all ranges of a leader share one frame to each peer that the quorum needs") {
@@ -67,19 +73,24 @@ TEST_CASE("the reads of all ranges of a leader share one frame to each peer that
 TEST_CASE("a silent peer delays only the first read") {
   ConfirmedReads c(GENERATE(3U, 5U));
   c.cut_link(c.leader, *c.followers[GENERATE(0, 1)]);
-  CHECK(c.ask(c.leader, {"GET", "key"}, 20 * kMillisecond) == c.kValue);
-  for (int read = 0; read < 10; ++read) CHECK(c.ask(c.leader, {"GET", "key"}, 4 * kMillisecond) == c.kValue);
+  CHECK(c.get_within(c.leader, 20 * kMillisecond) == c.kValue);
+  for (int read = 0; read < 10; ++read) CHECK(c.get_within(c.leader, kMillisecond) == c.kValue);
 }
 
-TEST_CASE_METHOD(ConfirmedReads, "a leader has a lease only once a write needs one") {
+TEST_CASE_METHOD(ConfirmedReads, "a leader has a lease only once a write needs one, and reads do not use it",
+                 "[lease-reads-setting-ignored]") {
   const auto has_lease = [&] {
-    return leader.node->replicas().at(range_of("key"))->core().may_serve(h.machine.clock.now());
+    return leader.node->replicas().at(range_of("key"))->core().may_serve(h.machine.clock.now() + kMillisecond);
   };
   CHECK_FALSE(h.run_until(has_lease, kSecond));
   REQUIRE(ask(leader, {"CAIRN.WITH", "ONE", "SET", "key", "w"}) == "+OK\r\n");
   wait(has_lease, "a lease", 300 * kMillisecond);
   cut_off(leader);
+  server::Session& reader = client(leader);
+  send(reader, {{"GET", "key"}});
+  h.machine.loop.post([] {});
   CHECK(ask(leader, {"CAIRN.WITH", "ONE", "SET", "key", "x"}, 50 * kMillisecond) == "+OK\r\n");
+  CHECK(take(reader).empty());
 }
 
 }  // namespace

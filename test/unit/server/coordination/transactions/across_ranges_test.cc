@@ -426,6 +426,7 @@ TEST_CASE_METHOD(SeveralRanges, "a read on a healthy node is not delayed by the 
     send(writer, {{"MSET", "a", value, "b", value}});
     h.run_for(static_cast<Duration>(moment) * 107 * kMillisecond);
     const Instant asked = h.machine.clock.now();
+    h.machine.loop.post([] {});  // The event makes the node send its frames before any time passes.
     REQUIRE_THAT(ask(reader, {"GET", key}), Catch::StartsWith("$"));
     CHECK(h.machine.clock.now() - asked <= kMillisecond);
     REQUIRE(replies(writer, 1)[0] == "+OK\r\n");
