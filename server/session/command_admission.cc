@@ -173,7 +173,7 @@ auto CommandAdmission::recheck_held_command(const Barrier& held) -> Verdict {
 // command in the connection's input.
 [[gnu::always_inline]] inline auto CommandAdmission::check_pipeline_has_not_failed(const CommandSpec& spec,
                                                                                    uint64_t offset) -> Verdict {
-  if (!sender_.order().failure().refuses_input_at(offset)) [[likely]]
+  if (!sender_.order().failure().refuses_input_at(offset, spec)) [[likely]]
     return kRun;
   const bool uses_data = client_.transaction.open()
                              ? spec.session == SessionCommand::kExec || is_once(spec)

@@ -183,7 +183,7 @@ void CommandSender::retry_script_across_ranges() {
       read_words(in.rest(), words) && !words.empty() ? find_client_or_internal_command(words[0]) : nullptr;
   if (spec == nullptr) {
     reply.error("ERR internal error: the script could not be read");
-  } else if (order_.failure().refuses_sequence(script.key())) {
+  } else if (order_.failure().refuses_sequence(script.key(), *spec)) {
     reply.error(order_.failure().refusal());
   } else {
     note_written(place);

@@ -111,7 +111,10 @@ void TransactionCoordinator::start_next_of_session(uint64_t session) {
   found->second.running = true;
   TransactionBatch batch{take_next_batch(found->second.waiting), loop_.now()};
   const Session* client = hub_.find(session);
-  if (client != nullptr && client->pipeline_failure().refuses_sequence(batch.first().target().sequence))
+  const auto is_refused = [client](const PendingTransaction& one) {
+    return client->pipeline_failure().refuses_sequence(one.command.target().sequence, *one.command.spec());
+  };
+  if (client != nullptr && std::ranges::any_of(batch.members, is_refused))
     return on_failed(std::move(batch), error_reply(client->pipeline_failure().refusal()));
   start_batch(std::move(batch));
 }

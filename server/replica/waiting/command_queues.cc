@@ -138,7 +138,8 @@ std::vector<uint64_t> CommandQueues::commands_of_closed_clients(const ClosedClie
     const std::vector<std::string>& keys = keys_.keys(id);
     const ReplyTarget& target = waiting.command.target();
     const std::pair connection{target.node, target.session()};
-    const bool held = waiting.waits_for == WaitsFor::kAdmission || held_connections.contains(connection) ||
+    const bool held = waiting.waits_for == WaitsFor::kAdmission ||
+                      ((waiting.command.spec()->flags & kReadOnly) == 0 && held_connections.contains(connection)) ||
                       (waiting.waits_for == WaitsFor::kLog && !for_admission_.empty()) ||
                       std::ranges::any_of(keys, [&](const std::string& key) { return held_keys.contains(key); });
     if (held) held_keys.insert(keys.begin(), keys.end());

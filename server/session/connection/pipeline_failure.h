@@ -7,6 +7,8 @@
 #include <cstdint>
 #include <string_view>
 
+#include "server/call/command_sink.h"
+
 namespace cairn::server {
 
 inline constexpr std::string_view kBehindFailure =
@@ -41,12 +43,21 @@ class PipelineFailure {
 
   std::string_view refusal() const { return refusal_; }  // The error for the commands behind the failed one.
   // Whether an admitted command that has not run yet is refused.
-  bool refuses_sequence(uint64_t sequence) const { return sequence >= first_sequence_ && sequence < end_sequence_; }
+  bool refuses_sequence(uint64_t sequence, const CommandSpec& spec) const {
+    return sequence >= first_sequence_ && sequence < end_sequence_ && concerns(spec);
+  }
   // Whether the command that has a byte at this offset of the connection's input is refused.
-  bool refuses_input_at(uint64_t offset) const { return offset < end_offset_; }
+  bool refuses_input_at(uint64_t offset, const CommandSpec& spec) const {
+    return offset < end_offset_ && concerns(spec);
+  }
 
  private:
   static constexpr uint64_t kOpen = UINT64_MAX;
+
+  // No command of a client that has closed its side waits for long, so its reads may as well run.
+  bool concerns(const CommandSpec& spec) const {
+    return refusal_ != kClientClosed || (spec.flags & (kReadOnly | kSendsMessages)) != kReadOnly;
+  }
 
   uint64_t first_sequence_ = 0, end_sequence_ = 0;
   uint64_t after_failed_ = 0;  // The sequence that follows the last failed command.

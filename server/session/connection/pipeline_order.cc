@@ -100,7 +100,7 @@ size_t PipelineOrder::length_of_next_run() {
   Lane last;
   for (const OwnedCommand& command : queue_) {
     if (weight >= weight_max || bytes >= kRunBytesMax || !can_join_run(command) ||
-        failure_.refuses_sequence(command.target().sequence))
+        failure_.refuses_sequence(command.target().sequence, *command.spec()))
       break;
     const Lane lane = lane_of(command);
     if (lane.kind != Lane::Kind::kRange) break;
@@ -122,7 +122,7 @@ PipelineOrder::Step PipelineOrder::take_step() {
   Step step;
   const OwnedCommand& front = queue_.front();
   const bool is_oldest = is_first(front);
-  if (client_gave_up_ || failure_.refuses_sequence(replies_.command_of(front.target().sequence))) {
+  if (client_gave_up_ || failure_.refuses_sequence(replies_.command_of(front.target().sequence), *front.spec())) {
     step.refusal = client_gave_up_ ? kClientClosed : failure_.refusal();
   } else if (const size_t length = is_oldest && !is_streaming_ ? length_of_next_run() : 0; length != 0) {
     const auto end = queue_.begin() + static_cast<ptrdiff_t>(length);
@@ -162,7 +162,7 @@ bool PipelineOrder::try_take_back(const OwnedCommand& command, bool has_moved) {
     close_lane();
     moved_until_ = next_sequence();
   }
-  const bool is_refused = failure_.refuses_sequence(replies_.command_of(sequence));
+  const bool is_refused = failure_.refuses_sequence(replies_.command_of(sequence), *command.spec());
   if (!is_refused && (sequence >= moved_until_ || is_first(sequence))) return false;
   insert(command);
   return true;

@@ -85,8 +85,9 @@ TEST_CASE("a cluster that gets no ranges answers CLUSTERDOWN after cluster.wait_
   CHECK(n.take().empty());
   h.run_for(200 * kMillisecond);
   const std::string error = "-CLUSTERDOWN this node knows no range of the key yet; the command was not applied\r\n";
-  CHECK(n.take() == error);
-  h.run_for(3 * kSecond);
+  CHECK(n.take() == error + "-" + std::string(kBehindFailure) + "\r\n");
+  n.session->on_input(request({"FLUSHALL"}));
+  h.run_for(3100 * kMillisecond);
   CHECK(n.take() == error);
   CHECK(n.node->data_plane().range_router().forwarding().metrics().expired.get() == 2);
 

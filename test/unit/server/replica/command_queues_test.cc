@@ -22,9 +22,11 @@ struct QueuesFixture {
 
 }  // namespace
 
-TEST_CASE_METHOD(QueuesFixture, "a command runs when it waits for nothing and is first in the queues of its keys") {
-  WaitingCommand &first = *add("a"), &second = *add("a"), &other = *add("b");
+TEST_CASE_METHOD(QueuesFixture,
+                 "a command runs when it waits for nothing and is first in the queues of its keys and connection") {
+  WaitingCommand &first = *add("a"), &second = *add("a", 2), &other = *add("b", 3), &of_first_connection = *add("c");
   first.waits_for = WaitsFor::kRows;
+  CHECK_FALSE(runs(of_first_connection));
   CHECK_FALSE(runs(first));
   CHECK_FALSE(runs(second));
   CHECK(runs(other));
@@ -60,12 +62,12 @@ TEST_CASE_METHOD(
     QueuesFixture,
     "a half-closed client loses only its held commands, and a disconnected one all that have not written") {
   queues.hold(*add("held", 2), WaitsFor::kAdmission);
-  const uint64_t behind = add("held")->id;
+  add("long")->waits_for = WaitsFor::kChunks;
   WaitingCommand& cold = *add("cold");
   cold.waits_for = WaitsFor::kRows;
-  add("long")->waits_for = WaitsFor::kChunks;
-  CHECK(queues.commands_of_closed_clients({{{NodeId{}, 1}, false}}) == std::vector{behind});
-  CHECK(queues.commands_of_closed_clients({{{NodeId{}, 1}, true}}) == std::vector{behind, cold.id});
+  const uint64_t behind = add("held")->id, later = add("free")->id;
+  CHECK(queues.commands_of_closed_clients({{{NodeId{}, 1}, false}}) == std::vector{behind, later});
+  CHECK(queues.commands_of_closed_clients({{{NodeId{}, 1}, true}}) == std::vector{cold.id, behind, later});
 }
 
 TEST_CASE_METHOD(QueuesFixture,

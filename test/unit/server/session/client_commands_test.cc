@@ -270,6 +270,7 @@ TEST_CASE("SLOWLOG keeps what was slow, shortened, without secrets") {
 
 TEST_CASE("a delayed reply is logged with the time at which it was ready") {
   SessionHarness h;
+  h({"CAIRN.CONSISTENCY", "ORDER", "KEY"});  // Both commands are under way at once.
   h.sink.late = true;
   h.sink.shared.settings.slowlog_slower_than = 0;
   h.session->on_input(request({"GET", "a"}) + request({"MGET", "a", "b"}));

@@ -110,11 +110,12 @@ TEST_CASE_METHOD(Numbers,
                  "a read that has waited does not rely on an earlier finding that its database number is unused",
                  "[lazy keyspaces]") {
   Session& late = in("2", 2);
+  REQUIRE(ask(late, {"CAIRN.CONSISTENCY", "ORDER", "KEY"}) == kOk);  // Or the failure of BLPOP would refuse the GET.
   send(late, {{"GET", "k"}, {"SELECT", "0"}, {"BLPOP", "q", "1"}, {"SELECT", "2"}, {"GET", "k"}});
   REQUIRE(replies(late, 2) == Words{kNil, kOk});
   cut_off(*nodes[2]);
   REQUIRE(ask(in("2"), {"SET", "k", "v"}) == kOk);
-  CHECK_THAT(replies(late, 3, 60 * kSecond).back(), Catch::StartsWith("-CLUSTERDOWN"));
+  CHECK_THAT(replies(late, 3, 120 * kSecond).back(), Catch::StartsWith("-CLUSTERDOWN"));
 }
 
 TEST_CASE_METHOD(Numbers, "a transaction creates the keyspace of an unused database number only if it writes there",

@@ -299,6 +299,7 @@ TEST_CASE("commands over several slots are split and put together") {
     SessionHarness h(many_under_way());
     for (const char* key : {"a", "b", "c", "d"}) h({"SET", key, std::string("v") + key});
     h({"HELLO", "3"});
+    h({"CAIRN.CONSISTENCY", "ORDER", "KEY"});  // The parts of all commands are under way at once.
     const uint64_t before = h.sink.executed;
     h.sink.late = late;
     h.session->on_input(request({"MGET", "c", "x", "a", "a", "d"}) + request({"EXISTS", "a", "x", "b", "a"}) +

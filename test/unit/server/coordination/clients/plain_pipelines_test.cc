@@ -45,7 +45,8 @@ TEST_CASE("a command that waits holds up the later commands of its connection, i
   cluster.occupy("a");
   SpreadKeys::send(pipeline, {{"INCR", "a"}, {"SET", later, "1"}});
   cluster.h.run_for(kSecond);
-  CHECK(cluster.ask(observer, {"EXISTS", later}) == (is_ordered || later != "b" ? ":0\r\n" : ":1\r\n"));
+  // A command that is queued at the leader also holds up the readers of its key.
+  CHECK(cluster.ask(observer, {"EXISTS", later}, kSecond) == (later != "b" ? "" : is_ordered ? ":0\r\n" : ":1\r\n"));
   cluster.h.background_hangs = false;
   CHECK(cluster.replies(pipeline, 2) == SpreadKeys::Words{":2\r\n", "+OK\r\n"});
 }

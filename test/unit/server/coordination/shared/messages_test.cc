@@ -127,6 +127,7 @@ TEST_CASE_METHOD(Listening, "messages reach a node that only a third node reache
   cut_one_way(home, far);
   cut_one_way(far, home);
   h.run_for(3 * kSecond);
+  REQUIRE_FALSE(listener.killed());
   CHECK(ask(publisher, {"PUBLISH", "c", "around"}) == ":1\r\n");
   h.run_for(10 * kMillisecond);
   CHECK(take(listener) == message("around"));

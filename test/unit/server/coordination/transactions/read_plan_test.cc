@@ -67,7 +67,7 @@ TEST_CASE("a request to read keys survives its encoding, and a damaged one is re
     CHECK_FALSE(ReadKeysRequest::decode(argv));
   }
   argv[2] = header;
-  (GENERATE(true, false) ? header.front() : header.back()) = 3;
+  GENERATE(true, false) ? header.front() = 3 : header.back() = 4;
   CHECK_FALSE(ReadKeysRequest::decode(argv));
 }
 

@@ -64,6 +64,8 @@ struct ClusterWithSlowDisks : test::TestCluster {
     REQUIRE(h.run_until([&] { return nodes[0]->node->cluster_ready(nullptr); }));
     h.run_for(4 * kSecond);
     REQUIRE(led_by_last() == 2);
+    // Each write is to wait only for the log of its own range.
+    REQUIRE(ask(*nodes[0], {"CAIRN.CONSISTENCY", "ORDER", "KEY"}) == "+OK\r\n");
   }
   ~ClusterWithSlowDisks() { stop_all(); }
   ClusterWithSlowDisks(const ClusterWithSlowDisks&) = delete;

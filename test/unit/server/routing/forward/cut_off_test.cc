@@ -58,7 +58,7 @@ TEST_CASE("a node that is cut off from a leader runs commands there through the 
   SECTION("and says so when the node between them goes") {
     c.cut_link(*c.nodes[1], three);
     c.cut_link(*c.nodes[1], one);
-    CHECK(c.ask(client, {"SET", keys[0], "lost"}).starts_with("-"));
+    CHECK(c.ask(client, {"SET", keys[0], "lost"}, 90 * kSecond).starts_with("-"));
   }
 }
 

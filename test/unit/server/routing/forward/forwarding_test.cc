@@ -101,13 +101,18 @@ struct Host final : ForwardingHost, Clock, Executor, Transport {
 constexpr RangeId kRange{3};
 constexpr Duration kWaitForLeader = 5 * kSecond;
 
-void add(Forwarding& forwarding, const std::string& key, uint64_t sequence) {
+// With this consistency, a write does not wait for the reads of other keys.
+constexpr Consistency kByKey = Consistency::kOne;
+
+void add(Forwarding& forwarding, const std::string& key, uint64_t sequence, Consistency level = {}) {
   const std::string_view argv[] = {"GET", key};
-  forwarding.add(7, kRange, {find_command("GET"), argv, {}, 2, {ReplyTarget::Kind::kSession, {}, 7, sequence}});
+  forwarding.add(7, kRange,
+                 {find_command("GET"), argv, {}, 2, {{ReplyTarget::Kind::kSession, {}, 7, sequence}, level}});
 }
-void add_write(Forwarding& forwarding, const std::string& key, uint64_t sequence) {
+void add_write(Forwarding& forwarding, const std::string& key, uint64_t sequence, Consistency level = {}) {
   const std::string_view argv[] = {"DEL", key};
-  forwarding.add(7, kRange, {find_command("DEL"), argv, {}, 2, {ReplyTarget::Kind::kSession, {}, 7, sequence}});
+  forwarding.add(7, kRange,
+                 {find_command("DEL"), argv, {}, 2, {{ReplyTarget::Kind::kSession, {}, 7, sequence}, level}});
 }
 // The answer of node 2 to the command in `frame`.
 void answer(Forwarding& forwarding, const std::string& frame, ForwardReplyFrame reply) {
@@ -194,9 +199,8 @@ TEST_CASE("what finds no leader in time is answered, what was sent to one that i
 
   host.delivered.clear();
   host.leader = {2};
-  add(forwarding, "a", 2);
-  const std::string_view write[] = {"SET", "b", "1"};
-  forwarding.add(7, kRange, {find_command("SET"), write, {}, 2, {ReplyTarget::Kind::kSession, {}, 7, 3}});
+  add(forwarding, "a", 2, kByKey);
+  add_write(forwarding, "b", 3, kByKey);
   CHECK(host.frames().size() == 2);
   host.leader = {};
   forwarding.peer_lost({2});
@@ -326,12 +330,12 @@ TEST_CASE("a refused command does not time out while the leader works on an earl
   Forwarding forwarding(host.loop, host, host.relay, kWaitForLeader);
   const bool closes = GENERATE(false, true);
   if (closes) forwarding.client_closed(7);
-  add(forwarding, "busy", 1);
-  add_write(forwarding, "a", 2);
+  add(forwarding, "busy", 1, kByKey);
+  add_write(forwarding, "a", 2, kByKey);
   REQUIRE(host.frames().size() == 2);
   const ForwardReplyFrame refused_by_leader{0, ForwardReplyFrame::Status::kRefused, host.leader, {}};
   answer(forwarding, host.frames()[1], refused_by_leader);
-  add_write(forwarding, "b", 3);
+  add_write(forwarding, "b", 3, kByKey);
   host.clock += kWaitForLeader + kSecond;
   forwarding.pump_all();
   REQUIRE(host.delivered.empty());
@@ -347,9 +351,9 @@ TEST_CASE("a command that the leader never answers times out, counted from the l
   Host host;
   host.leader = {2};
   Forwarding forwarding(host.loop, host, host.relay, kWaitForLeader);
-  add(forwarding, "a", 1);
-  add_write(forwarding, "b", 2);
-  add(forwarding, "c", 3);
+  add(forwarding, "a", 1, kByKey);
+  add_write(forwarding, "b", 2, kByKey);
+  add(forwarding, "c", 3, kByKey);
   host.clock += 8 * kSecond;
   answer(forwarding, host.frames()[2], kOkFrame);
   host.delivered.clear();
@@ -638,14 +642,16 @@ TEST_CASE("a read whose reply is lost does not run again if a later read of its 
   Host host;
   host.leader = {2};
   Forwarding forwarding(host.loop, host, host.relay, kWaitForLeader);
-  add(forwarding, "k", 1);
-  add(forwarding, "other", 2);
-  add(forwarding, "k", 3);
+  const Consistency level = GENERATE(Consistency::kDefault, kByKey);
+  add(forwarding, "k", 1, level);
+  add(forwarding, "other", 2, level);
+  add(forwarding, "k", 3, level);
   answer(forwarding, host.frames().at(2), kOkFrame);
   host.here = true;
   forwarding.peer_lost({2});
   forwarding.pump_all();
-  CHECK(host.delivered == std::vector<std::string>{"3 +ok", "1 -CLUSTERDOWN", "2 +OK"});
+  CHECK(host.delivered ==
+        std::vector<std::string>{"3 +ok", "1 -CLUSTERDOWN", level == kByKey ? "2 +OK" : "2 -CLUSTERDOWN"});
 }
 
 TEST_CASE("a read is given up after a bounded number of lost connections") {

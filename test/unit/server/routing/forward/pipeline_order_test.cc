@@ -49,13 +49,13 @@ TEST_CASE_METHOD(test::QuietRange, "a retried write does not see newer data than
   CHECK(got.back() == test::bulk("new"));
 }
 
-TEST_CASE_METHOD(test::QuietRange, "a write of another key does not wait for a forwarded read") {
+TEST_CASE_METHOD(test::QuietRange, "a write waits for a forwarded read of any key, which might be sent again") {
   test::HarnessNode& origin = follower();
   const Counter& sent = origin.node->data_plane().range_router().forwarding().metrics().forwarded;
   const uint64_t before = sent.get();
   Session& session = client(origin);
   send(session, {{"GET", "a"}, {"SET", "b", "v"}, {"GET", "b"}, {"SET", "a", "v"}});
-  CHECK(sent.get() == before + 3);
+  CHECK(sent.get() == before + 1);
   CHECK(replies(session, 4) == Words{"$-1\r\n", "+OK\r\n", test::bulk("v"), "+OK\r\n"});
 }
 
