@@ -123,10 +123,12 @@ TEST_CASE_METHOD(Listening, "the message of a script leaves with its commit, or 
 }
 
 TEST_CASE_METHOD(Listening, "messages reach a node that only a third node reaches") {
-  Session &listener = subscriber(far), &publisher = client(near);
+  Session &earlier = subscriber(far), &publisher = client(near);
   cut_one_way(home, far);
   cut_one_way(far, home);
   h.run_for(3 * kSecond);
+  CHECK(earlier.wants_close());  // Until the detour began, its messages had no route.
+  Session& listener = subscriber(far);
   CHECK(ask(publisher, {"PUBLISH", "c", "around"}) == ":1\r\n");
   h.run_for(10 * kMillisecond);
   CHECK(take(listener) == message("around"));
