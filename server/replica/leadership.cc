@@ -40,10 +40,12 @@ void announce_new_leader(const ReplicaState& replica) {
   const sharding::RangeDescriptor& shape = replica.shape;
   const MessageScope scope = *MessageScope::of_range(shape);
   const Term term = replica.core().term();
+  // The leader of a split's new half can hand over before its log has an entry, so this comes first.
+  if (replica.succession.was_asked) {
+    const Tenure asking{replica.range, replica.log.last_asked_in().value};
+    return announce_to_subscribers(replica, Takeover{asking, term, scope}.notice());
+  }
   if (replica.succession.is_unsettled) {
-    if (replica.succession.was_asked)
-      return announce_to_subscribers(
-          replica, Takeover{{replica.range, replica.log.last_asked_in().value}, term, scope}.notice());
     if (!CAIRN_PLANTED("failover-keeps-subscribers")) announce_to_subscribers(replica, scope.loss_notice());
     return;
   }

@@ -35,7 +35,7 @@ std::string_view sentence_of(GiveUp reason) {
     case GiveUp::kRefusedInPart: return "the data differed after a command with parts was refused";
     case GiveUp::kUnknownEffect: return "the data differed after a failure that the plain node cannot repeat";
     case GiveUp::kBlockedInDoubt: return "the data differed after a failure beside blocked clients";
-    case GiveUp::kListenerLost: return "the listener died with its node";
+    case GiveUp::kListenerLost: return "the listener lost its connection when a node died";
     case GiveUp::kListenerInDoubt: return "the listener heard something else where the writes are in doubt";
     case GiveUp::kReasons: break;
   }
