@@ -48,6 +48,13 @@ void apply_client_caching_flag(ClientTracking::Mode* mode, const CommandSpec& sp
   if (spec.session != SessionCommand::kMulti && spec.session != SessionCommand::kClient) mode->caching = false;
 }
 
+// The commands behind a blocking one expect it to have got an element.
+void close_behind_refused_pop(ClientState& client, const Invocation& command, std::string_view error) {
+  if (error == kClientClosed && (command.spec->flags & kBlocking) != 0 && !client.transaction.open() &&
+      command.has_arity() && is_valid_blocking_call(*command.spec, command.argv))
+    client.closing = true;
+}
+
 // CLIENT REPLY says whether its own answer is sent, too.
 void apply_client_reply_mode(ClientState& client, ReplyQueue& replies, std::string_view mode) {
   if (equals_ignoring_case(mode, "ON")) {
@@ -85,8 +92,8 @@ bool CommandDispatcher::handle_held() {
   const Verdict verdict = admission_.recheck_held_command(sender_.waiting());
   if (verdict == Verdict::kWait) return false;
   const Barrier held = sender_.lift_barrier();
+  const std::vector<std::string_view> argv(held.words.begin(), held.words.end());
   if (verdict == Verdict::kRun) {
-    const std::vector<std::string_view> argv(held.words.begin(), held.words.end());
     dispatch_with_accounting({held.spec, nullptr, argv});
     return true;
   }
@@ -95,6 +102,7 @@ bool CommandDispatcher::handle_held() {
   if (was_exec) client_.transaction.end();
   const std::string error = admission_.take_refusal().error;
   sender_.answer_error(std::string(was_exec && error != kBehindFailure ? kExecDiscarded : "") + error);
+  close_behind_refused_pop(client_, {held.spec, nullptr, argv}, error);
   return true;
 }
 
@@ -135,6 +143,7 @@ std::string CommandDispatcher::last_command_name() const {
   }
   if (stats_ != nullptr)
     stats_->of(*command.spec, cause == Cause::kNotAllowed ? command.subcommand : nullptr).rejected.add();
+  close_behind_refused_pop(client_, command, error);
   if (command.spec->session != SessionCommand::kExec) return sender_.refuse(error);
   // A refused EXEC ends its transaction. An error such as CLUSTERDOWN keeps its code, which tells the client to retry.
   client_.transaction.end();
