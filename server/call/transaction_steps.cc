@@ -161,6 +161,13 @@ EvalStatus prepare_or_commit_writes(EvalContext& ctx, Argv argv) {
   return answer_ok(ctx);
 }
 
+EvalStatus store_staged_rows(EvalContext& ctx, Argv argv) {
+  const auto piece = PrepareRequest::decode(TransactionStep::of(argv).body);
+  if (!piece) return fail(ctx, kMalformedStep);
+  apply_prepared_writes(*piece, ctx.rows);
+  return answer_ok(ctx);
+}
+
 EvalStatus resolve_intent(EvalContext& ctx, Argv argv) {
   const TransactionStep step = TransactionStep::of(argv);
   const std::string row_key = transaction_row_key(step.id);
@@ -302,6 +309,7 @@ const CommandSpec kReleaseStep = step_spec("\x01RELEASE", StepKind::kRelease, kR
 const CommandSpec kRenewStep = step_spec("\x01RENEW", StepKind::kRenew, kReadOnly, &evaluate_noop_step);
 const CommandSpec kShareStep = step_spec("\x01SHARE", StepKind::kPrepare, kWrite | kDenyOom, &prepare_or_commit_writes);
 const CommandSpec kShareDeletingStep = step_spec("\x01SHAREDEL", StepKind::kPrepare, kWrite, &prepare_or_commit_writes);
+const CommandSpec kStageStep = step_spec("\x01STAGE", StepKind::kStage, kWrite | kDenyOom, &store_staged_rows);
 const CommandSpec kResolveStep = step_spec("\x01RESOLVE", StepKind::kResolve, kWrite, &resolve_intent);
 const CommandSpec kAskAnchorStep = step_spec("\001ANCHOR", StepKind::kRelease, kReadOnly, &evaluate_noop_step);
 const CommandSpec kForgetStep = step_spec("\001FORGET", StepKind::kForget, kWrite, &delete_transaction_decision_rows);

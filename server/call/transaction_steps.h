@@ -144,6 +144,9 @@ inline constexpr std::string_view kAwaitsLocks = "awaits";
 // and records the commit. Any other range stores them as an intent, until it learns the decision.
 extern const CommandSpec kShareStep;
 extern const CommandSpec kShareDeletingStep;  // A kShareStep that runs on a full disk too.
+// Brings the deciding range rows of new versions ahead of its kShareStep (staged_effects.h). The body is a
+// PrepareRequest whose `keys` are the version prefixes of all such rows. They are deleted if the locks end otherwise.
+extern const CommandSpec kStageStep;
 // Commits or aborts a transaction's prepared writes (its intent). Its body is made by encode_commit_or_abort().
 extern const CommandSpec kResolveStep;
 // Asks the range that decides a transaction (the anchor) for the outcome. The reply is kCommitted, or kAborted, which
@@ -168,6 +171,6 @@ inline bool is_transaction_step(const CommandSpec& spec) { return spec.step_kind
 // Other nodes may send these steps.
 inline constexpr std::array kTransactionSteps{&kLockStep,      &kTryStep,    &kRowsStep,          &kReleaseStep,
                                               &kRenewStep,     &kShareStep,  &kShareDeletingStep, &kResolveStep,
-                                              &kAskAnchorStep, &kForgetStep, &kListenStep};
+                                              &kAskAnchorStep, &kForgetStep, &kListenStep,        &kStageStep};
 
 }  // namespace cairn::server

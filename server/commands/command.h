@@ -253,6 +253,7 @@ enum class StepKind : uint8_t {
   kNone,
   kLock,
   kRead,
+  kStage,
   kPrepare,
   kResolve,
   kForget,

@@ -176,6 +176,26 @@ void LargeWriteStager::mark_staged_rows_abandoned(const WaitingCommand& waiting)
   if (auto prefixes = open_.extract(waiting.id)) abandoned_.merge(prefixes.mapped());
 }
 
+void LargeWriteStager::list_rows_of_transaction(std::string_view id, Prefixes prefixes) {
+  CAIRN_ASSERT_MSG(loaded_, "the list of unfinished writes would be overwritten unread");
+  if (has_rows_of_transaction(id)) return;
+  for (const std::string& prefix : prefixes) runner_.background().note_staged_write_for_validation(prefix);
+  of_transactions_.emplace(id, std::move(prefixes));
+  store_unfinished_prefixes(runner_.open_batch());
+}
+
+void LargeWriteStager::keep_rows_of_transaction(std::string_view id) {
+  const auto staged = of_transactions_.find(id);
+  if (staged == of_transactions_.end()) return;
+  of_transactions_.erase(staged);
+  store_unfinished_prefixes(runner_.open_batch());
+}
+
+void LargeWriteStager::abandon_rows_of_transaction(std::string_view id) {
+  const auto staged = of_transactions_.find(id);
+  if (staged != of_transactions_.end()) abandoned_.merge(of_transactions_.extract(staged).mapped());
+}
+
 void LargeWriteStager::delete_abandoned_rows() {
   if (ensure_unfinished_prefixes_loaded()) delete_prefixes(std::exchange(abandoned_, {}));
 }
@@ -189,6 +209,7 @@ Prefixes LargeWriteStager::unfinished_write_prefixes() const {
   Prefixes all = abandoned_;
   all.insert(open_chunks_.begin(), open_chunks_.end());
   for (const auto& [command, prefixes] : open_) all.insert(prefixes.begin(), prefixes.end());
+  for (const auto& [transaction, prefixes] : of_transactions_) all.insert(prefixes.begin(), prefixes.end());
   return all;
 }
 

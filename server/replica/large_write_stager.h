@@ -36,6 +36,12 @@ class LargeWriteStager {
   void mark_write_finished(const WaitingCommand& waiting, storage::WriteBatch& final_batch);
   // Lets delete_abandoned_rows() delete the rows that a cancelled command has already written.
   void mark_staged_rows_abandoned(const WaitingCommand& waiting);
+  // The same three steps for a transaction across ranges, whose coordinator sends the rows. The first two write to the
+  // open batch. Requires for the first: ensure_unfinished_prefixes_loaded().
+  void list_rows_of_transaction(std::string_view id, Prefixes prefixes);
+  void keep_rows_of_transaction(std::string_view id);
+  void abandon_rows_of_transaction(std::string_view id);
+  bool has_rows_of_transaction(std::string_view id) const { return of_transactions_.contains(id); }
   void advance_staged_writes();  // Proposes the next chunks and pieces, as far as memory and the log allow.
 
   // Reads the list of unfinished large writes that earlier leaders have left. False: it has not come from disk yet.
@@ -67,6 +73,7 @@ class LargeWriteStager {
   std::vector<uint64_t> chunks_done_;  // The ids of the commands whose chunks are all applied.
   uint64_t chunks_pending_ = 0;        // The bytes of chunks that are proposed and not applied.
   std::map<uint64_t, Prefixes> open_;  // The prefixes of the bulk rows of each unfinished command, by its id.
+  std::map<std::string, Prefixes, std::less<>> of_transactions_;  // The same for each transaction, by its id.
   Prefixes open_chunks_;  // The prefix of each long string whose first chunk is proposed, and that no row refers to.
   Prefixes abandoned_;    // The prefixes of the rows that delete_abandoned_rows() will delete.
   std::shared_ptr<uint64_t> reserve_turn_;  // The id of the command that holds ReplicaMetrics::reserve_turn, or null.

@@ -304,6 +304,7 @@ ReplyDelivery TransactionParticipant::evaluate(const CommandCall& call, RespWrit
   switch (call.spec->step_kind) {
     case StepKind::kLock: return lock_keys_and_read(call, reply, waiting);
     case StepKind::kRead: return read_locked_rows(call, reply, waiting);
+    case StepKind::kStage: return stage_rows(call, reply, waiting);
     case StepKind::kPrepare: return write_intent_or_commit(call, reply, waiting);
     case StepKind::kResolve: return commit_or_abort_intent(call, reply, waiting);
     case StepKind::kForget: return delete_commit_decisions(call, reply, waiting);
@@ -463,6 +464,23 @@ ReplyDelivery TransactionParticipant::read_locked_rows(const CommandCall& call, 
   return may_wait ? runner_.conclude(call, reply, start, result, waiting) : ReplyDelivery::kDeferred;
 }
 
+ReplyDelivery TransactionParticipant::stage_rows(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting) {
+  const TransactionStep step = TransactionStep::of(call.argv);
+  const auto piece = PrepareRequest::decode(step.body);
+  const Holder* holder = find_holder_by_step_token(step);
+  if (!piece || holder == nullptr || holder->intent_order != 0 || holder->mode == LockMode::kShared ||
+      !runner_.write_stager().ensure_unfinished_prefixes_loaded())
+    return write_step_reply(reply, kLocksLost);
+  end_snapshot_lock();
+  // Even if the transaction aborts, no later write of these keys may get the same version.
+  runner_.evaluator().reserve_versions(piece->last_version);
+  Prefixes prefixes;
+  for (Decoder in(piece->keys); in.ok() && !in.at_end();) prefixes.emplace(in.bytes());
+  runner_.write_stager().list_rows_of_transaction(step.id, std::move(prefixes));
+  const size_t start = reply.size();
+  return runner_.conclude(call, reply, start, runner_.run_evaluator(call, reply, waiting), waiting);
+}
+
 ReplyDelivery TransactionParticipant::write_intent_or_commit(const CommandCall& call, RespWriter& reply,
                                                              WaitingCommand* waiting) {
   const TransactionStep step = TransactionStep::of(call.argv);
@@ -472,6 +490,9 @@ ReplyDelivery TransactionParticipant::write_intent_or_commit(const CommandCall& 
   Holder* holder = find_holder_by_step_token(step);
   if (!request || holder == nullptr || holder->intent_order != 0 || holder->mode == LockMode::kShared ||
       holder->keys.empty() || used_outdated_indexes(step))
+    return write_step_reply(reply, kLocksLost);
+  // The next leader deletes staged rows, so an intent cannot rely on them.
+  if (!request->decides && runner_.write_stager().has_rows_of_transaction(step.id))
     return write_step_reply(reply, kLocksLost);
   // A coordinator with outdated feed settings may have left events out.
   if (const Feed& feed = runner_.batches().feed().feed();
@@ -499,6 +520,8 @@ ReplyDelivery TransactionParticipant::write_intent_or_commit(const CommandCall& 
     result.seen_batch = std::max(result.seen_batch, log_receipts(request->receipts));
     const Instant now = replica_.loop.now();
     if (!others.empty()) decisions_[holder->id] = {holder->keys.front(), std::move(others), now, now + kLockLease};
+    // A step that was refused has no effects. The transaction aborts then, and its staged rows must go.
+    if (result.effect_bytes > 0) runner_.write_stager().keep_rows_of_transaction(holder->id);
     release_locks(*holder);
   }
   return runner_.conclude(call, reply, start, result, waiting);
@@ -630,6 +653,7 @@ void TransactionParticipant::convert_locks_to_intent(Holder& holder, std::string
 }
 
 void TransactionParticipant::release_locks(const Holder& holder) {
+  runner_.write_stager().abandon_rows_of_transaction(holder.id);
   locks_.remove_holder_and_locks(holder);
   released_ = true;
   replica_.touch();

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/memory_budget.h"
 #include "server/commands/collection/wait.h"
 #include "server/commands/transaction.h"
 #include "server/resp/number.h"
@@ -10,6 +11,10 @@ namespace cairn::server {
 namespace {
 constexpr std::string_view kHoldsTooMuch =
     "ERR the command needs more than 1073741824 bytes of elements at once; nothing was changed";
+constexpr std::string_view kExceedsCoordinator =
+    "ERR across ranges, the result needs more than the node's memory.budget has room for: give its keys one {tag}; "
+    "nothing was changed";
+constexpr size_t kCopiesOnCoordinator = 2;  // The rows are copied once more when they are divided among the ranges.
 }  // namespace
 
 Call::Call(EvalContext& context, Argv arguments)
@@ -39,8 +44,13 @@ void Call::wrote_row() {
   if (ctx.rows.written().since(effects_start_).within(shared_entry_max(ctx.rows))) return;
   if (ctx.rows.bulk != nullptr) {
     if (ctx.rows.held_bytes() > kHeldBytesMax) refuse(kHoldsTooMuch);
-  } else if (expect(WorkBudget::kBackground)) {
+  } else if (!expect(WorkBudget::kBackground)) {
+    return;
+  } else if (!ctx.rows.across_ranges) {
     refuse("ERR the transaction would write more than 41943040 bytes or 500000 rows; nothing was changed");
+  } else if (const size_t held = ctx.rows.held_bytes();
+             held > kHeldBytesMax || kCopiesOnCoordinator * held > MemoryBudget::or_unlimited(ctx.rows.memory).left()) {
+    refuse(kExceedsCoordinator);  // Whether the rows fit into the entries of their ranges is checked before the commit.
   }
 }
 

@@ -385,18 +385,39 @@ void TransactionAttempt::on_evaluated(Evaluated result) {
   const auto size = [](const TransactionEvaluator::Part& part) {
     return part.effects.bytes().size() + part.notices.size();
   };
-  const auto largest = std::ranges::max_element(parts, {}, size);
+  const auto rank = [&](const TransactionEvaluator::Part& part) {
+    return std::pair(part.staged.has_value(), size(part));
+  };
+  const auto largest = std::ranges::max_element(parts, {}, rank);
   if (largest != parts.end()) largest->notices += messages;  // This way the messages are sent before the reply.
   if (largest == parts.end() || size(*largest) == 0) return release_and_confirm_locks();
   if (plan_.mode == LockMode::kShared) return end_and_notify_owner(End::kWrites);
   const auto fits = [&](const TransactionEvaluator::Part& part) {
-    return RowView::Effects{size(part), part.effects.count()}.within(evaluator().effects_limit_per_range());
+    return (!part.staged || &part == &*largest) &&
+           RowView::Effects{size(part), part.effects.count()}.within(evaluator().effects_limit_per_range());
   };
   if (!std::ranges::all_of(parts, fits)) return end_and_notify_owner(End::kFailed, kWritesTooMuch);
-  if (!owner_.before_prepare || !owner_.before_prepare()) return end_and_notify_owner(End::kAgain);
-  if (trouble_) return end_and_notify_owner(*trouble_);
   // The range with the most effects records the decision, because its effects are then logged only once.
   anchor_ = static_cast<size_t>(largest - parts.begin());
+  stage_next_piece_or_prepare();
+}
+
+// The pieces go one by one, so that the commands of other clients get into the log between them.
+void TransactionAttempt::stage_next_piece_or_prepare() {
+  TransactionEvaluator::Part& part = evaluator().parts()[anchor_];
+  if (part.staged && !part.staged->pieces.empty()) {
+    const std::string body = PrepareRequest{.last_version = part.last_version,
+                                            .keys = part.staged->prefixes,
+                                            .effects = part.staged->pieces.front().bytes()}
+                                 .encode();
+    part.staged->pieces.pop_front();
+    begin_parallel_requests(&TransactionAttempt::stage_next_piece_or_prepare);
+    const RangeShare& anchor = shares_[anchor_];
+    sender_.send(kStageStep, anchor.first_key, {plan_.id, anchor.token, body, {}}, make_step_reply_callback());
+    return continue_if_last_reply();
+  }
+  if (!owner_.before_prepare || !owner_.before_prepare()) return end_and_notify_owner(End::kAgain);
+  if (trouble_) return end_and_notify_owner(*trouble_);
   begin_prepare_phase();
 }
 

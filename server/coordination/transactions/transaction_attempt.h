@@ -133,6 +133,7 @@ class TransactionAttempt : public std::enable_shared_from_this<TransactionAttemp
   void lock_dummy_key();
   void on_evaluated(TransactionEvaluator::Result result);
   void release_and_confirm_locks();
+  void stage_next_piece_or_prepare();
   void begin_prepare_phase();
   void send_commit_decision();
   void on_decision_reply(std::string_view reply);

@@ -276,6 +276,12 @@ void TransactionEvaluator::split_effects_by_range() {
   for (storage::Op op{}; reader.next(op);) {
     if (Part* part = range_part_for_row(op.key)) part->effects.add(op);
   }
+  effects = {};
+  const Effects entry_max = effects_limit_per_range();
+  for (Part& part : parts_) {
+    if (level >= kStagedEffectsLevel && !Effects{part.effects.bytes().size(), part.effects.count()}.within(entry_max))
+      part.staged = StagedEffects::take_from(part.effects, entry_max, rows_);
+  }
   const bool events_together = has_cross_range_rename(notices, rows_);
   for (Notice& notice : notices) {
     if (notice.kind == Notice::Kind::kScriptCalls) continue;

@@ -12,6 +12,7 @@
 #include "server/commands/index/index_updater.h"
 #include "server/commands/scripting/script_time_limit.h"
 #include "server/coordination/transactions/guess_budget.h"
+#include "server/coordination/transactions/staged_effects.h"
 #include "server/coordination/transactions/transaction_read_cache.h"
 #include "server/replica/evaluation/background_writes.h"
 #include "server/replica/evaluation/replica_options.h"
@@ -52,6 +53,7 @@ class TransactionEvaluator final : private RowView, private RemoteKeys {
     storage::WriteBatch effects = {};
     std::string notices = {};
     std::string receipts = {};
+    std::optional<StagedEffects> staged = {};  // Set if `effects` would have been too large with these rows.
   };
   // kTooLong: the run has exceeded its budget of work, or was cancelled.
   enum class Result : uint8_t { kDone, kNeedsRows, kTooLong };
