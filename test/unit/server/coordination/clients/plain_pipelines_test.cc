@@ -2,6 +2,7 @@
 #include <catch2/catch.hpp>
 
 #include "test/support/quiet_range.h"
+#include "test/support/session_harness.h"
 
 namespace cairn::server {
 namespace {
@@ -36,7 +37,8 @@ struct SpreadKeys : test::TestCluster {
   }
 };
 
-TEST_CASE("a command that waits holds up the later commands of its connection, in any range") {
+TEST_CASE("a command that waits holds up the later commands of its connection, in any range",
+          "[local-ranges-pass-waiting-command]") {
   SpreadKeys cluster(GENERATE(1U, 3U));
   const std::string later = GENERATE("b", "{a}other");
   const bool is_ordered = GENERATE(true, false);
@@ -133,6 +135,28 @@ TEST_CASE_METHOD(SpreadKeys, "a message is published only after the writes befor
   CHECK(receive(subscriber, kSecond).empty());
   h.background_hangs = false;
   CHECK_THAT(receive(subscriber), Catch::Contains("counted"));
+}
+
+TEST_CASE("after a split, a command that has not run waits for the earlier ones", "[split-reorders-pipeline]") {
+  test::SessionHarness h;
+  h.sink.late = true;
+  h.session->on_input(test::request({"GET", "a"}) + test::request({"GET", "b"}));
+  REQUIRE(h.sink.queue.size() == 2);
+  const auto is_taken_back = [&](size_t at, std::string_view key, bool has_moved) {
+    const std::array<std::string_view, 2> argv{"GET", key};
+    const ReplyTarget target{{ReplyAddress::Kind::kSession, {}, h.session->id(), h.sink.queue[at].where.sequence}};
+    return h.session->try_take_back(OwnedCommand({find_command("GET"), argv, {}, 2, target}), has_moved);
+  };
+  CHECK_FALSE(is_taken_back(1, "b", false));
+  CHECK_FALSE(is_taken_back(0, "a", true));
+  REQUIRE(is_taken_back(1, "b", false));
+  h.sink.queue.pop_back();
+  h.session->go_on_with_queued();
+  REQUIRE(h.sink.queue.size() == 1);
+  h.hand_over(0);
+  REQUIRE(h.sink.queue.size() == 1);
+  h.hand_over(0);
+  CHECK(h.take() == "$-1\r\n$-1\r\n");
 }
 
 TEST_CASE_METHOD(SpreadKeys, "the order of a connection is CONNECTION or KEY") {

@@ -8,8 +8,8 @@ namespace cairn::server {
 namespace {
 
 // The set `a` has far more rows than an entry may, and `b` lies in another range.
-struct LargeSet : test::TestCluster {
-  LargeSet()
+struct SetAboveEntry : test::TestCluster {
+  SetAboveEntry()
       : TestCluster([](size_t /*node*/, NodeOptions& options) {
           options.balance = false;
           options.ranges = 4;
@@ -35,7 +35,7 @@ struct LargeSet : test::TestCluster {
   }
 };
 
-TEST_CASE_METHOD(LargeSet, "RENAME and COPY bring a collection of any number of rows into another range") {
+TEST_CASE_METHOD(SetAboveEntry, "RENAME and COPY bring a collection of any number of rows into another range") {
   Session& session = client(*nodes.at(GENERATE(0U, 1U, 2U)));
   const bool copies = GENERATE(false, true);
   CHECK(ask(session, copies ? Words{"COPY", "a", "b", "REPLACE"} : Words{"RENAME", "a", "b"}) ==
@@ -49,7 +49,7 @@ TEST_CASE_METHOD(LargeSet, "RENAME and COPY bring a collection of any number of 
   CHECK(std::ranges::count(ask(reader, {"SMEMBERS", "b"}), '$') == 3001);
 }
 
-TEST_CASE_METHOD(LargeSet, "a RENAME that loses a node while its rows are staged is whole or absent, without orphans") {
+TEST_CASE_METHOD(SetAboveEntry, "a RENAME that loses a node while its rows are staged is whole or absent, without orphans") {
   test::HarnessNode& target = leader_of("b");
   test::HarnessNode& origin = *nodes[&target == nodes[0] ? 1 : 0];
   const size_t rows_before = audited_rows();

@@ -30,7 +30,27 @@ TEST_CASE_METHOD(test::QuietRange, "a pipeline keeps its order when the leader i
   CHECK(ask(later, {"MGET", "k", "gone"}) == test::request({"second", "second"}));
 }
 
-TEST_CASE_METHOD(test::QuietRange, "a retried write does not see newer data than a later read of its connection",
+// With a lease, a read that does not wait for the write is answered at once.
+struct LeasedRange : test::QuietRange {
+  LeasedRange()
+      : QuietRange([](size_t node, NodeOptions& options) {
+          small_limits(node, options);
+          options.failures.lease_reads = true;
+        }) {}
+};
+
+TEST_CASE_METHOD(LeasedRange, "a read waits for the writes of its connection to other keys", "[read-passes-write]") {
+  test::HarnessNode& first = leader();
+  Session &session = client(first), &rival = client(follower());
+  cut_off(first);
+  send(session, {{"SET", "x", "1"}, {"GET", "y"}});
+  h.run_for(kSecond);
+  REQUIRE(last_reply(rival, {{"SET", "y", "1"}, {"GET", "x"}}) == "$-1\r\n");
+  h.cut.clear();
+  CHECK(replies(session, 2) == Words{"+OK\r\n", test::bulk("1")});
+}
+
+TEST_CASE_METHOD(LeasedRange, "a retried write does not see newer data than a later read of its connection",
                  "[read-passes-write]") {
   test::HarnessNode& first = leader();
   Session &session = client(first), &rival = client(follower());
