@@ -11,6 +11,7 @@
 #include <unordered_map>
 #include <vector>
 
+#include "server/commands/messages/message_loss.h"
 #include "server/commands/rows/notice.h"
 #include "server/commands/scripting/script_reads.h"
 
@@ -29,7 +30,7 @@ class ClientTracking {
   static constexpr size_t kReadsMax = 1'000'000;
   static constexpr size_t kKeyBytesMax = 64u << 20;
   static constexpr size_t kPrefixesMax = 1000;  // The limit on the prefixes of one connection.
-  static constexpr std::string_view kChannel = "__redis__:invalidate";
+  static constexpr std::string_view kChannel = kInvalidationChannel;
 
   struct Mode {
     bool broadcast = false, opt_in = false, opt_out = false, no_loop = false;

@@ -91,7 +91,8 @@ bool LostMessages::may_concern(Topic topic) const {
 
 bool LostMessages::concerns(Topic topic, std::string_view name) const {
   if (topic == Topic::kShardChannel) return everything_ || slots_[sharding::key_slot(name)];
-  if (is_sentinel_channel(name)) return false;
+  // A client cache is told to drop everything instead, and its REDIRECT would break with the connection.
+  if (is_sentinel_channel(name) || name == kInvalidationChannel) return false;
   return everything_ || slots_[0] || (notifications_ && may_name_notifications(topic, name));
 }
 

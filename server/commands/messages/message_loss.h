@@ -51,6 +51,8 @@ struct Takeover {
   static Takeover of_notice(const Notice& notice);
 };
 
+inline constexpr std::string_view kInvalidationChannel = "__redis__:invalidate";
+
 // Whether Sentinel clients subscribe to this channel. Each node makes these messages itself, so none can be lost.
 bool is_sentinel_channel(std::string_view channel);
 

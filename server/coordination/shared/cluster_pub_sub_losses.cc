@@ -90,11 +90,12 @@ void ClusterPubSub::replace_subscriptions_of(NodeId node) {
   // A long list fills several frames. Messages between those would miss subscribers, so a correct list is kept.
   if (!std::exchange(peer.lacks_subscriptions, false)) return;
   audience_->remove_node(node);
-  const auto sends_messages = [](const auto& entry) {
-    return entry.first.value != 0 && entry.second->is_elected() && MessageScope::of_range(entry.second->shape());
-  };
-  if (node_.level() >= kMessageLossLevel && std::ranges::any_of(ranges_.all(), sends_messages))
-    queue_notice(node, MessageScope::all().loss_notice());
+  if (node_.level() < kMessageLossLevel) return;
+  for (const auto& [range, replica] : ranges_.all()) {
+    if (range.value == 0 || !replica->is_elected()) continue;
+    if (const std::optional<MessageScope> scope = MessageScope::of_range(replica->shape()))
+      queue_notice(node, widened_by_scripts(*scope).loss_notice());
+  }
 }
 
 Notice ClusterPubSub::frame_history(const Peer& peer) const {
@@ -149,18 +150,19 @@ void ClusterPubSub::close_subscribers(const MessageScope& scope) {
 }
 
 // A node that is cut off hears of no loss. Its subscribers must not wait for the link, because another node may serve
-// them.
+// them. So it closes them again and again. Otherwise once is enough, because the next leader reports its own loss.
 void ClusterPubSub::close_subscribers_of_unled_ranges(Instant now) {
+  if (!has_subscribers() && unled_since_.empty()) return;
   const std::map<RangeId, Instant> before = std::exchange(unled_since_, {});
-  if (!has_subscribers()) return;
+  const bool is_cut_off = range_router_.expected_leader(RangeId{0}).value == 0;
   for (const auto& [range, row] : node_.directory.ranges()) {
     const std::optional<MessageScope> scope = MessageScope::of_range(row);
     if (!scope || range_router_.expected_leader(range).value != 0) continue;
     const auto known = before.find(range);
-    const Instant since = known != before.end() ? known->second : now;
-    const bool is_over = now >= since + std::max(node_.options.wait_for_leader, kUnledMin);
+    const Instant since = known != before.end() && !(is_cut_off && known->second == kNever) ? known->second : now;
+    const bool is_over = since != kNever && now >= since + std::max(node_.options.wait_for_leader, kUnledMin);
     if (is_over) close_subscribers(*scope);
-    unled_since_[range] = is_over ? now : since;
+    unled_since_[range] = is_over ? kNever : since;
   }
 }
 

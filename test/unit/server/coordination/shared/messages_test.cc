@@ -128,6 +128,7 @@ TEST_CASE_METHOD(Listening, "messages reach a node that only a third node reache
   cut_one_way(far, home);
   h.run_for(3 * kSecond);
   CHECK(earlier.wants_close());  // Until the detour began, its messages had no route.
+  far.node->data_plane().router().remove_session(earlier.id());
   Session& listener = subscriber(far);
   CHECK(ask(publisher, {"PUBLISH", "c", "around"}) == ":1\r\n");
   h.run_for(10 * kMillisecond);
@@ -146,9 +147,9 @@ TEST_CASE_METHOD(Listening, "the listeners of a node that is cut off are forgott
   CHECK(ask(asking, {"PUBSUB", "NUMSUB", "c"}).ends_with(":2\r\n"));
 }
 
-TEST_CASE_METHOD(Listening, "a node that stays cut off closes its subscribers, but not those of Sentinel") {
+TEST_CASE_METHOD(Listening, "a node that stays cut off closes its subscribers, but not Sentinel's or a cache's") {
   Session &listener = subscriber(far), &sentinel_client = client(far), &elsewhere = subscriber(home);
-  ask(sentinel_client, {"SUBSCRIBE", "+switch-master"});
+  ask(sentinel_client, {"SUBSCRIBE", "+switch-master", "__redis__:invalidate"});
   cut_off(far);
   h.run_for(far.options.wait_for_leader + 3 * kSecond);
   CHECK(listener.wants_close());
