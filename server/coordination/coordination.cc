@@ -75,7 +75,7 @@ void Coordination::on_directory_changed() {
 void Coordination::refresh_owned_slots_for_clients() {
   const Directory& directory = node_.directory;
   hub_.cluster_clients.set_map(directory.slot_map().version);
-  hub_.scan_share.follow(directory.slot_map(), node_.identity.node);
+  hub_.scan_share.follow(directory.slot_map(), node_.identity.node, loop_.now());
   const auto self = directory.nodes().find(node_.identity.node);
   if (self != directory.nodes().end()) hub_.cluster_clients.set_guessing(self->second.guesses_cluster_clients());
   if (!node_.directory_loaded || directory.whole() || !directory.range_map().covers({})) return;

@@ -84,6 +84,7 @@ MovedChannel moved_channel_handling(const ClientState& client) {
 void note_map_asked(ClientState& client, CommandSink& sink) {
   client.cluster_client = client.asked_for_map = true;
   SessionHub& hub = sink.hub();
+  hub.scan_share.note_map_sent();
   ClusterClientDetector& clients = hub.cluster_clients;
   if (clients.asked(client.host(), client.library_name, sink.now(), clients.map()) && hub.cluster_client_met) {
     hub.cluster_client_met(client.host(), client.library_name);

@@ -23,10 +23,15 @@ bool ScanShare::contains(const Slots& slots, uint16_t slot) {
   return stretch != slots.end() && stretch->first <= slot;
 }
 
-void ScanShare::follow(const sharding::SlotMap& map, NodeId self) {
+void ScanShare::follow(const sharding::SlotMap& map, NodeId self, Instant now) {
   if (map.version == version_ || self.value == 0) return;
   // After a restart or a snapshot, the node has not seen all earlier versions.
   if (map.version != version_ + 1 || held_.size() > kHeldStretchesMax) held_ = {{kEverySlot, map.version - 1}};
+  std::set<NodeId> masters;
+  for (const sharding::SlotOwner& entry : map.owners) masters.insert(entry.owner);
+  // SCAN brings no MOVED. So a client that has an earlier map does not learn of a new master, and skips its slots.
+  if (has_sent_map_ && !std::ranges::includes(masters_, masters)) note_scan(version_, now + kIterationMax);
+  masters_ = std::move(masters);
   version_ = map.version;
   advertised_.clear();
   for (const sharding::SlotOwner& entry : map.owners) {

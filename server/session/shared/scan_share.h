@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <map>
+#include <set>
 #include <utility>
 #include <vector>
 
@@ -21,7 +22,8 @@ class ScanShare {
   static constexpr Duration kIterationMax = 3600 * kSecond;
   static bool contains(const Slots& slots, uint16_t slot);
 
-  void follow(const sharding::SlotMap& map, NodeId self);
+  void follow(const sharding::SlotMap& map, NodeId self, Instant now);
+  void note_map_sent() { has_sent_map_ = true; }  // A client has asked this node for the slot map.
   const Slots& advertised() const { return advertised_; }
 
   // Notes that this node serves a page now, and returns the slots to cover.
@@ -38,6 +40,8 @@ class ScanShare {
 
   uint64_t version_ = 0;
   Slots advertised_;
+  std::set<NodeId> masters_;
+  bool has_sent_map_ = false;
   // For each stretch that this node has or may have had, the last version of the slot map that gave it to this node.
   std::map<Slots::value_type, uint64_t> held_;
   std::map<uint64_t, Instant> scans_;  // For each version, until when an iteration that has used it may go on.

@@ -117,24 +117,32 @@ TEST_CASE_METHOD(ScanningMasters, "a cluster client gets each key once if slots 
   CHECK(seen == keys);
 }
 
+TEST_CASE_METHOD(ScanningMasters, "a cluster client whose map lacks a new master gets that one's keys too") {
+  gather_slots_on(*nodes[0]);
+  REQUIRE_THAT(ask(master(2), {"CLUSTER", "SLOTS"}), Catch::StartsWith("*"));
+  gather_slots_on(*nodes[1]);
+  scan_to_end(master(0));
+  CHECK(unseen() == 0);
+}
+
 TEST_CASE("a node covers its former slots for an hour after a page, and all slots while its map is behind") {
   const NodeId self{1}, other{2};
   const auto map = [&](uint64_t version, NodeId owner_of_second) {
     return sharding::SlotMap{version, {{0, 99, {1}, self}, {100, 199, {2}, owner_of_second}, {200, 16383, {3}, other}}};
   };
   ScanShare share, peer;
-  for (ScanShare* one : {&share, &peer}) one->follow(map(1, self), one == &share ? self : other);
+  for (ScanShare* one : {&share, &peer}) one->follow(map(1, self), one == &share ? self : other, 0);
   const auto serve_page_on_peer = [&](Instant now) {
     (void)peer.slots_for_page(now);
     for (const Notice& notice : peer.take_due_notices(now)) share.hear(notice, now);
   };
   serve_page_on_peer(kSecond);
-  share.follow(map(2, other), self);
+  share.follow(map(2, other), self, kSecond);
   CHECK(share.advertised() == ScanShare::Slots{{0, 99}});
   CHECK(share.slots_for_page(ScanShare::kIterationMax) == ScanShare::Slots{{0, 199}});
   const Instant later = ScanShare::kIterationMax + 3 * kSecond;
   CHECK(share.slots_for_page(later) == ScanShare::Slots{{0, 99}});
-  peer.follow(map(3, self), other);
+  peer.follow(map(3, self), other, later);
   serve_page_on_peer(later);
   CHECK(share.slots_for_page(later) == ScanShare::Slots{{0, 16383}});
 }
