@@ -529,7 +529,16 @@ void ClientServer::flush(const std::shared_ptr<Connection>& connection) {
     return read_on(connection);
   }
   if (session.output().empty()) return after_output(connection);
+  if (holds_output(*connection)) return read_on(connection);
   send(connection);
+}
+
+// A client may send its commands and close without reading. Its kernel answers the first reply with a reset, after
+// which no command starts. So the replies wait until the rest of the pipeline has run.
+bool ClientServer::holds_output(const Connection& connection) const {
+  const Session& session = connection.session;
+  return connection.hangup && session.outstanding_commands() > 0 && !session.wants_close() && !finishing_ && !closed_ &&
+         session.output().size() < options_.limits.output_rest;
 }
 
 void ClientServer::send(const std::shared_ptr<Connection>& connection) {

@@ -105,6 +105,7 @@ class ClientServer {
   bool finished(const Connection& connection) const;
   void flush(const std::shared_ptr<Connection>& connection);
   void send(const std::shared_ptr<Connection>& connection);
+  bool holds_output(const Connection& connection) const;
   bool waits_for_send(const Connection& connection) const;
   void sent_by_thread(uint64_t id, const SendResult& result);
   void sent(const std::shared_ptr<Connection>& connection, const SendResult& result);

@@ -57,6 +57,12 @@ def closed_sides(workspace):
         gets = b"".join(encode("GET", "c%d" % i) for i in range(20_000))
         values = b"".join(b"$%d\r\nv%d\r\n" % (len("v%d" % i), i) for i in range(20_000))
         expect(one_way(port, gets) == values, "20,000 GETs through %d" % port)
+        # Each PUBLISH waits for the write before it. The cork sends the close with the commands.
+        with socket.create_connection(("127.0.0.1", port), 10) as sock:
+            sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_CORK, 1)
+            sock.sendall((encode("INCR", "unread%d" % port) + encode("PUBLISH", "news", "x")) * 50)
+        with Client(port) as client:
+            wait_for(lambda: client("GET", "unread%d" % port) == b"50", "the writes of a client that reads no reply")
 
 
 def gone_clients(workspace):
