@@ -117,7 +117,8 @@ class CommandSink {
   }
   // Whether a command of the session for this range has not been evaluated yet.
   virtual bool has_waiting_command(uint64_t /*session*/, RangeId /*range*/) { return false; }
-  virtual bool has_leader(RangeId /*range*/) { return true; }  // As far as this node knows.
+  virtual bool has_leader(RangeId /*range*/) { return true; }                    // As far as this node knows.
+  virtual bool tracks_key_uses(KeyspaceId /*keyspace*/) const { return false; }  // Its policy is LRU or LFU.
   // Hints that commands which are executed next read these keys, of these slots: on leaders, or on any replica.
   virtual void expect(KeyspaceId /*keyspace*/, Argv /*keys*/, std::span<const uint16_t> /*slots*/,
                       bool /*on_followers*/) {}

@@ -32,7 +32,7 @@ constexpr char kAnswerTag = 'R';
 constexpr size_t kAnswerBytes = 4U << 20;  // An answer of this size takes no further row or page.
 constexpr std::string_view kMalformedStep = "ERR internal error: the step of a transaction could not be read";
 // The tag in front of each item of an encoded RowAnswer.
-enum class Item : uint8_t { kAbsentRow, kRow, kRowOfPage, kLastPage, kPage, kScriptTime, kKeys };
+enum class Item : uint8_t { kAbsentRow, kRow, kRowOfPage, kLastPage, kPage, kScriptTime, kKeys, kAwaitedKey };
 
 bool any_watched_key_changed(EvalContext& ctx, std::string_view marks) {
   for (Decoder in(marks); !in.at_end();) {
@@ -208,7 +208,7 @@ void fields(auto& io, KeysRequest& keys) { io(keys.start_after, keys.rows_max, k
 void fields(auto& io, RowRequest& r) {
   bool wants_keys = r.keys.has_value();
   io(as_fixed(r.mode), as_fixed(r.watches));
-  io(as_bits<uint8_t>(r.without_text, r.wants_script_time, wants_keys, r.overwrites), r.marks);
+  io(as_bits<uint8_t>(r.without_text, r.wants_script_time, wants_keys, r.overwrites, r.wants_awaited_keys), r.marks);
   if (wants_keys) io(as_present(r.keys));
   io(r.rows);
   io.until_end(r.pages);
@@ -220,6 +220,13 @@ std::string RowAnswer::encode_header(std::string_view token, uint64_t version_co
   std::string out(1, kAnswerTag);
   put_bytes(out, token);
   put_varint(out, version_counter);
+  return out;
+}
+
+std::string RowAnswer::encode_awaited_key(std::string_view key) {
+  std::string out;
+  put_answer_item_tag(out, Item::kAwaitedKey);
+  put_bytes(out, key);
   return out;
 }
 
@@ -244,6 +251,8 @@ std::optional<RowAnswer> RowAnswer::decode(std::string_view reply) {
       page.rows.emplace_back(key, in.bytes());
     } else if (item == Item::kScriptTime) {
       answer.script_time_us = in.varint();
+    } else if (item == Item::kAwaitedKey) {
+      answer.awaited_keys.emplace_back(in.bytes());
     } else if (item == Item::kKeys) {
       page.end.reached = in.bytes();
       answer.keys = std::exchange(page, {});

@@ -55,6 +55,7 @@ struct RowRequest {
   std::optional<KeysRequest> keys = {};
   // The keys are going to be overwritten unread. So a meta row may be reported as absent if its key has no other rows.
   bool overwrites = false;
+  bool wants_awaited_keys = false;  // See RowAnswer::awaited_keys.
 
   std::string encode() const;
   static std::optional<RowRequest> decode(std::string_view bytes);
@@ -79,9 +80,11 @@ struct RowAnswer {
   // The keys that match a KeysRequest. `end.reached` is the last row that the leader has examined, or the end of the
   // range. `end.reached` is empty if KeysRequest::start_after lies outside of the range.
   std::optional<Page> keys;
+  std::vector<std::string> awaited_keys;  // Those keys of the step on which clients are blocked.
 
   // Encodes the beginning of an answer. The evaluation appends the rest.
   static std::string encode_header(std::string_view token, uint64_t version_counter);
+  static std::string encode_awaited_key(std::string_view key);  // This is appended to a complete answer.
   static std::optional<RowAnswer> decode(std::string_view reply);
 };
 

@@ -84,9 +84,11 @@ bool CommandRunner::is_idle() const {
          (replica_.shape.index_version == 0 || maintained_ == index_state());
 }
 
+const BlockedClientQueues& CommandRunner::blocked_clients() const { return leadership_.blocking().waiters(); }
+
 Replica::Backlog CommandRunner::backlog() const {
-  return {batches_.pending_bytes(), background_.script_count(), leadership_.blocking().waiters().size(),
-          write_stager_.writes_chunks(), replica_.shape.feed.empty() ? nullptr : &batches_.feed()};
+  return {batches_.pending_bytes(), background_.script_count(), blocked_clients().size(), write_stager_.writes_chunks(),
+          replica_.shape.feed.empty() ? nullptr : &batches_.feed()};
 }
 
 std::string CommandRunner::waiting_text() const {

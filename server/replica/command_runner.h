@@ -12,6 +12,7 @@
 #include "server/replica/replica.h"
 #include "server/replica/row_fetcher.h"
 #include "server/replica/transaction_participant.h"
+#include "server/replica/waiting/blocked_client_queues.h"
 
 namespace cairn::server {
 
@@ -67,6 +68,7 @@ class CommandRunner {
   void begin_turn();
   // Returns the batch for the next log entry. No command sees the rows that are added to it directly.
   storage::WriteBatch& open_batch();
+  const BlockedClientQueues& blocked_clients() const;
   Evaluation run_evaluator(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
   // Completes an evaluation: releases or parks its reply, or queues the command for the rows or memory that it lacks.
   ReplyDelivery conclude(const CommandCall& call, RespWriter& reply, size_t reply_start, const Evaluation& result,

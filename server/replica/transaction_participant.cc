@@ -458,10 +458,22 @@ ReplyDelivery TransactionParticipant::read_locked_rows(const CommandCall& call, 
   if (result.outcome == Evaluation::Outcome::kReplied) {
     holder->seen_batch = std::max(holder->seen_batch, result.seen_batch);
     if (!CAIRN_PLANTED("follower-misses-shown-rows")) shown_batch_ = std::max(shown_batch_, result.seen_batch);
+    append_awaited_keys(call, reply);
     return ReplyDelivery::kWritten;
   }
   reply.rollback(start);
   return may_wait ? runner_.conclude(call, reply, start, result, waiting) : ReplyDelivery::kDeferred;
+}
+
+void TransactionParticipant::append_awaited_keys(const CommandCall& call, RespWriter& reply) {
+  const BlockedClientQueues& blocked = runner_.blocked_clients();
+  if (blocked.empty() && change_waiters_.empty()) return;
+  const TransactionStep step = TransactionStep::of(call.argv);
+  if (!RowRequest::decode(step.body).value_or(RowRequest()).wants_awaited_keys) return;
+  for (const std::string_view key : step.keys) {
+    if (blocked.is_awaited(call.place.keyspace, key) || change_waiters_.is_awaited(call.place.keyspace, key))
+      reply.raw(RowAnswer::encode_awaited_key(key));
+  }
 }
 
 ReplyDelivery TransactionParticipant::stage_rows(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting) {

@@ -149,6 +149,7 @@ class TransactionParticipant {
   // Without `may_wait`, a step whose rows are not in memory is dropped.
   ReplyDelivery read_locked_rows(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting,
                                  bool may_wait = true);
+  void append_awaited_keys(const CommandCall& call, RespWriter& reply);
   ReplyDelivery stage_rows(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
   ReplyDelivery write_intent_or_commit(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
   void advance_script_clock(const TransactionStep& step);

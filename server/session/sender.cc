@@ -123,7 +123,7 @@ ReplySlot CommandSender::reply_slot_with_consistency(const CommandSpec& spec, ui
   return {client_.id, sequence, level, traced_.id(), served_at, client_.no_touch, follows_map};
 }
 
-// A script counts as a read of the keys that it names.
+// A script counts as a read of the keys that it names. It reports its other reads later.
 void CommandSender::track_reads_for_client_caching(const CommandSpec& spec, Argv argv, uint64_t sequence) {
   ClientTracking& tracking = hub_.listeners.tracking;
   const ClientTracking::Mode* mode = tracking.find(client_.id);

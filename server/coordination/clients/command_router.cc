@@ -237,6 +237,10 @@ Lane CommandRouter::lane_of(KeyPlace place, std::string_view key) const {
   return {Lane::Kind::kRange, replica->range(), is_local, has_all_keys};
 }
 
+bool CommandRouter::tracks_key_uses(KeyspaceId keyspace) const {
+  return hub_.size_limits != nullptr && tracks_uses(hub_.size_limits->cache_state_of(keyspace).policy);
+}
+
 bool CommandRouter::has_waiting_command(uint64_t session, RangeId range) {
   const Forwarding& forwarding = range_router_.forwarding();
   if (forwarding.busy(session, range) || forwarding.unrouted(session)) return true;

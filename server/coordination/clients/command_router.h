@@ -62,6 +62,7 @@ class CommandRouter final : DataPlanePart, public CommandSink {
   void execute_run(std::vector<OwnedCommand>& run) override;
   Lane lane_of(KeyPlace place, std::string_view key) const override;
   bool has_waiting_command(uint64_t session, RangeId range) override;
+  bool tracks_key_uses(KeyspaceId keyspace) const override;
   bool has_leader(RangeId range) override { return range_router_.expected_leader(range).value != 0; }
   void execute_everywhere(const CommandSpec& spec, Argv argv, KeyPlace place, ReplySlot where, int proto) override;
   bool scan_at_once(Argv argv, KeyPlace place, uint64_t session, RespWriter& reply) override;

@@ -24,6 +24,8 @@ using Evaluated = TransactionEvaluator::Result;
 constexpr Duration kSilenceMax = 1500 * kMillisecond;
 // The same limit for a first attempt, which never waits for a lock.
 constexpr Duration kFirstSilenceMax = 100 * kMillisecond;
+// A run that waits this long for a lock, while it holds others, is divided.
+constexpr Duration kLockWaitOfRunMax = 300 * kMillisecond;
 constexpr Duration kAskAnchorFor = 500 * kMillisecond;
 // A script may derive key names from the time, and would then ask for new keys in every run. So after this many
 // evaluations, locking a key that does not exist no longer advances the script's time.
@@ -195,6 +197,7 @@ RowRequest TransactionAttempt::make_row_request(size_t share, LockMode mode, siz
   RowRequest request{mode, plan_.watches, plan_.without_text};
   request.overwrites = plan_.overwrites;
   request.wants_script_time = plan_.runs_scripts;
+  request.wants_awaited_keys = plan_.has_only_runs && evaluator().facts().level >= kPipelineRunsLevel;
   if (std::exchange(asked.lists, false)) request.keys = evaluator().rows().listing().wanted();
   const auto lacking = std::span(asked.lacking).first(key_count);
   keys.reserve(key_count);
@@ -240,6 +243,7 @@ void TransactionAttempt::on_rows_reply(size_t share, size_t key_count, const Row
     key->moment = answer->moment;
   }
   evaluator().parts()[share].version_counter = answer->version_counter;
+  awaited_keys_.insert(answer->awaited_keys.begin(), answer->awaited_keys.end());
   if (answer->changed && !CAIRN_PLANTED("across-skips-watch")) evaluator().note_changed_watch();
   TransactionReadCache& rows = evaluator().rows();
   if (rows.store_fetched_rows(request, *answer) || evaluations_ < kEvaluationsTimedByAbsentKeys) {
@@ -327,6 +331,8 @@ bool TransactionAttempt::try_begin_evaluation() {
 void TransactionAttempt::evaluate_commands() {
   CAIRN_ASSERT_MSG(unanswered_ == 0, "rows could arrive during the evaluation");
   if (plan_.killed && *plan_.killed) return end_and_notify_owner(End::kFailed, kScriptKilled);
+  if (!awaited_keys_.empty() && evaluator().would_pass_blocked_clients(awaited_keys_))
+    return end_and_notify_owner(End::kTooLarge);
   if (!evaluator().is_paused() && !try_begin_evaluation()) return lock_and_fetch_missing();
   evaluator().time_passed(0);
   trace_coordinator_event(loop_, sender_,
@@ -336,9 +342,12 @@ void TransactionAttempt::evaluate_commands() {
   if (trouble_) return end_and_notify_owner(*trouble_, std::string(error_));
   if (here == Evaluated::kDone && end_if_over_limits()) return;
   if (here != Evaluated::kTooLong) return on_evaluated(here);
-  // Halving would not help a long script, and each half would have to queue for its locks again.
-  if (is_group_of_scripts)
-    return end_and_notify_owner(evaluator().is_too_long_together() ? End::kTooLarge : End::kApart);
+  // Halving would not help a long script, and each half would have to queue for its locks again. But it spares the
+  // other commands of a long pipeline a commit each.
+  if (is_group_of_scripts) {
+    const bool halves = plan_.has_only_runs || evaluator().is_too_long_together();
+    return end_and_notify_owner(halves ? End::kTooLarge : End::kApart);
+  }
   const TransactionEvaluator::Time time = evaluation_time();
   if (shares_.empty()) return lock_dummy_key();
   script_began_ = std::min(script_began_, loop_.now());
@@ -389,16 +398,17 @@ void TransactionAttempt::on_evaluated(Evaluated result) {
     return std::pair(part.staged.has_value(), size(part));
   };
   const auto largest = std::ranges::max_element(parts, {}, rank);
-  if (largest != parts.end()) largest->notices += messages;  // This way the messages are sent before the reply.
-  if (largest == parts.end() || size(*largest) == 0) return release_and_confirm_locks();
+  if (largest == parts.end() || size(*largest) + messages.size() == 0) return release_and_confirm_locks();
+  // The range with the most effects records the decision, because its effects are then logged only once.
+  const auto planned = plan_.anchor ? std::ranges::find(shares_, plan_.anchor, &RangeShare::range) : shares_.end();
+  anchor_ = static_cast<size_t>(planned != shares_.end() ? planned - shares_.begin() : largest - parts.begin());
+  parts[anchor_].notices += messages;  // This way the messages are sent before the reply.
   if (plan_.mode == LockMode::kShared) return end_and_notify_owner(End::kWrites);
   const auto fits = [&](const TransactionEvaluator::Part& part) {
-    return (!part.staged || &part == &*largest) &&
+    return (!part.staged || &part == &parts[anchor_]) &&
            RowView::Effects{size(part), part.effects.count()}.within(evaluator().effects_limit_per_range());
   };
   if (!std::ranges::all_of(parts, fits)) return end_and_notify_owner(End::kFailed, kWritesTooMuch);
-  // The range with the most effects records the decision, because its effects are then logged only once.
-  anchor_ = static_cast<size_t>(largest - parts.begin());
   stage_next_piece_or_prepare();
 }
 
@@ -667,8 +677,11 @@ void TransactionAttempt::renew_locks_and_check_timeouts() {
       shares_.empty() ? kNever : std::ranges::min(shares_ | std::views::transform(&RangeShare::asked));
   const Duration silence = now - std::min(now, asked);
   if (silence >= kSilenceMax && plan_.is_group) return end_and_notify_owner(End::kApart);
+  const bool has_locks = std::ranges::any_of(shares_, [](const RangeShare& share) { return !share.token.empty(); });
+  if (plan_.has_only_runs && has_locks && asked != kNever && now >= progress_at_ + kLockWaitOfRunMax)
+    return end_and_notify_owner(End::kTooLarge);
   if (silence >= (evaluations_ == 0 && !plan_.in_order && !plan_.contested_key ? kFirstSilenceMax : kSilenceMax) &&
-      std::ranges::any_of(shares_, [](const RangeShare& share) { return !share.token.empty(); })) {
+      has_locks) {
     record_retry_or_failure(kLocksLost);
     return release_locks();
   }

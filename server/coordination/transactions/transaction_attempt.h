@@ -39,7 +39,11 @@ class TransactionAttempt : public std::enable_shared_from_this<TransactionAttemp
     bool watches = false, without_text = false, takes_room = false, runs_scripts = false;
     bool overwrites = false;  // See RowRequest::overwrites.
     bool is_group = false;    // The attempt runs several transactions under one set of locks.
-    uint64_t writer = 0;      // The connection that has sent the commands. 0: they are from several.
+    // They are commands of pipelines, which need no common commit, so they divide rather than delay others.
+    bool has_only_runs = false;
+    std::optional<RangeId> anchor =
+        {};               // The range that is to store the decision, if it is not the one with most effects.
+    uint64_t writer = 0;  // The connection that has sent the commands. 0: they are from several.
     // The attempt ends only when every range has applied its writes, and not as soon as the commit is decided.
     bool awaits_all = false;
     // For each key that an EXEC watches, the token that WATCH got for it, which shows whether the key has changed
@@ -57,9 +61,11 @@ class TransactionAttempt : public std::enable_shared_from_this<TransactionAttemp
     kLists,      // A script lists the keys of a range that is not locked as a whole.
     kWrites,     // The commands want to write, but the attempt has only shared locks.
     kApart,      // The transactions that this attempt has batched together have to run one by one.
-    kTooLarge,   // They need too much time on the event loop, or too many bytes of receipts. Fewer of them may fit.
-    kFailed,     // Nothing was changed, and error() has the reply.
-    kUnknown,    // The transaction may have committed, and error() has the reply.
+    // They need too much time on the event loop or too many bytes of receipts, or some commands of a run cannot commit
+    // together. Fewer of them may fit.
+    kTooLarge,
+    kFailed,   // Nothing was changed, and error() has the reply.
+    kUnknown,  // The transaction may have committed, and error() has the reply.
   };
   struct Owner {
     std::function<bool()> before_prepare;  // It may add receipts or refuse. False makes the attempt give up.
@@ -171,6 +177,7 @@ class TransactionAttempt : public std::enable_shared_from_this<TransactionAttemp
   const size_t keys_in_turn_max_;
   size_t keys_in_turn_ = 0;
   KeyNames further_keys_;
+  KeyNames awaited_keys_;  // The keys of runs on which clients are blocked.
   // The keys to be locked at the start that have not been passed to TransactionEvaluator::want() yet.
   std::vector<std::string_view> unwanted_;
   // Keys whose rows the commands need, and that are not assigned to a range yet. They are taken from the back.

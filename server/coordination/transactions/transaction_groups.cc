@@ -153,7 +153,6 @@ TransactionGroups::Group* TransactionGroups::find_group_with_key_of(TransactionB
 // A small MSET or DEL costs little besides its steps, of which a group needs only three in each range. But the members
 // of a group fail together. So all their ranges must be led here, and must lose their quorums to the same failures.
 std::optional<TransactionGroups::Nodes> TransactionGroups::nodes_for_mixing(const TransactionBatch& batch) const {
-  if (batch.is_run) return Nodes();  // After a failure, its commands go to their own ranges.
   if (batch.members.size() > 1 || !ignores_string_values(*batch.first().spec()) || batch.has_many_keys())
     return std::nullopt;
   const TransactionStepSender sender(ranges_, router_, batch.keyspace(), node_.gate(batch.keyspace()));
@@ -172,10 +171,24 @@ std::optional<TransactionGroups::Nodes> TransactionGroups::nodes_for_mixing(cons
   return can_mix && has_several_ranges ? std::optional(sharding::nodes_of(first->members)) : std::nullopt;
 }
 
+// Returns the first range of the batch, or with `nodes` the first one that has its replicas on exactly those.
+const sharding::RangeDescriptor* TransactionGroups::find_range_of(const TransactionBatch& batch,
+                                                                  const std::optional<Nodes>& nodes) const {
+  for (const PendingTransaction& member : batch.members) {
+    const std::optional<RangeId> range = ranges_.map().locate(member.command.place(), member.command.key());
+    const sharding::RangeDescriptor* row = range ? node_.directory.find_range(*range) : nullptr;
+    if (row != nullptr && (!nodes || std::ranges::equal(row->members | std::views::keys, *nodes))) return row;
+  }
+  return nullptr;
+}
+
+// After a failure, the commands of a run go to their own ranges. But if the anchor loses its quorum during the commit,
+// all keys of the group stay locked. So a run mixes only if it needs the anchor's nodes itself.
 bool TransactionGroups::fits_mixed_group(const Group& group, const TransactionBatch& batch) const {
   const TransactionBatch& first = group.batches.front();
-  return first.keyspace() == batch.keyspace() && first.is_run == batch.is_run &&
-         (batch.is_run || first.first().spec() == batch.first().spec()) && nodes_for_mixing(batch) == group.mixed_on;
+  if (first.keyspace() != batch.keyspace() || first.is_run != batch.is_run) return false;
+  if (batch.is_run) return find_range_of(batch, group.mixed_on) != nullptr;
+  return first.first().spec() == batch.first().spec() && nodes_for_mixing(batch) == group.mixed_on;
 }
 
 // Moves the batch into the mixed group that has not started yet, if the node is busy and the batch fits.
@@ -184,9 +197,11 @@ bool TransactionGroups::try_to_mix(TransactionBatch& batch) {
   const size_t groups_min = std::min(node_.options.replica.groups_before_mixing, batch.is_run ? 1 : SIZE_MAX);
   if (groups_.size() < groups_min || batch.held_up != kNever) return false;
   if (mixed_group_ == 0) {
-    std::optional<Nodes> nodes = nodes_for_mixing(batch);
+    const sharding::RangeDescriptor* anchor = batch.is_run ? find_range_of(batch, std::nullopt) : nullptr;
+    std::optional<Nodes> nodes = anchor != nullptr ? sharding::nodes_of(anchor->members) : nodes_for_mixing(batch);
     if (!nodes) return false;
     Group& fresh = add_group();
+    if (anchor != nullptr) fresh.anchor = anchor->id;
     fresh.mixed_on = std::move(nodes);
     mixed_group_ = fresh.number;
     loop_.run_after(kMixedWaitMax, [this, number = fresh.number] {
@@ -334,6 +349,8 @@ TransactionAttempt::Plan TransactionGroups::make_attempt_plan(Group& group, cons
        {uint64_t{node_.identity.node.value}, uint64_t{node_.identity.incarnation.value}, ++last_number_})
     put_varint(plan.id, part);
   plan.overwrites = !facts.needs_old_rows();
+  plan.has_only_runs = plan.is_group && std::ranges::all_of(group.batches, &TransactionBatch::is_run);
+  plan.anchor = group.anchor;
   bool writes = group.writes;
   for (const TransactionBatch& batch : group.batches) {
     for (const PendingTransaction& member : batch.members) {

@@ -67,8 +67,9 @@ class TransactionGroups : DataPlanePart {
     KeyNames further_keys = {};          // The keys that earlier attempts have found while they evaluated.
     bool in_order = false, writes = false;
     // Set in a mixed group, whose batches need not have a key in common. So none may wait for another one's locks, and
-    // all their ranges have replicas on exactly these nodes.
+    // all their ranges have replicas on exactly these nodes. Of a run, only one range need have those.
     std::optional<Nodes> mixed_on = {};
+    std::optional<RangeId> anchor = {};  // Set in a mixed group of runs. It has its replicas on `mixed_on`.
     uint32_t attempts = 0, collisions = 0;
     // How many attempts had to start over because a script listed the keys of a range that was not locked as a whole.
     uint32_t listings = 0;
@@ -81,6 +82,8 @@ class TransactionGroups : DataPlanePart {
   Group* find_group_with_key_of(TransactionBatch& batch);
   Group* join_or_add_group(TransactionBatch batch);  // Returns a new group, which the caller starts, or null.
   std::optional<Nodes> nodes_for_mixing(const TransactionBatch& batch) const;
+  const sharding::RangeDescriptor* find_range_of(const TransactionBatch& batch,
+                                                 const std::optional<Nodes>& nodes) const;
   bool fits_mixed_group(const Group& group, const TransactionBatch& batch) const;
   bool try_to_mix(TransactionBatch& batch);
   void start_mixed_group();

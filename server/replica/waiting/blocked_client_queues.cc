@@ -34,6 +34,10 @@ Waiter* BlockedClientQueues::find(const ClientId& client) {
   return found == waiters_.end() ? nullptr : &found->second;
 }
 
+bool BlockedClientQueues::is_awaited(KeyspaceId keyspace, std::string_view key) const {
+  return lines_.contains(meta_key_of(keyspace, key));
+}
+
 bool BlockedClientQueues::record_attempt_if_latest(const BlockingTicket& ticket) {
   for (const auto* attempts : {&attempts_, &earlier_attempts_}) {
     const auto latest = attempts->find(ticket.client);

@@ -41,6 +41,7 @@ class BlockedClientQueues {
   size_t bytes() const { return bytes_; }
   bool has_work() const { return !woken_.empty() || !dismissed_.empty(); }
   Waiter* find(const ClientId& client);
+  bool is_awaited(KeyspaceId keyspace, std::string_view key) const;
 
   // Notes the number of the attempt. False: a later attempt of the same client has come already.
   bool record_attempt_if_latest(const BlockingTicket& ticket);

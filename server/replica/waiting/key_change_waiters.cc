@@ -38,6 +38,12 @@ void KeyChangeWaiters::wake_waiters_of_written_keys(std::string_view operations,
   }
 }
 
+bool KeyChangeWaiters::is_awaited(KeyspaceId keyspace, std::string_view key) const {
+  const std::pair<std::string, std::string> first{prefix_of_key(keyspace, key), ""};
+  const auto found = by_keys_.lower_bound(first);
+  return found != by_keys_.end() && found->first == first.first;
+}
+
 void KeyChangeWaiters::expire_waiters_and_reservations(Instant now) {
   for (auto next = change_waiters_.begin(); next != change_waiters_.end();) {
     if (const auto at = next++; now >= at->second.until) wake(at->first);

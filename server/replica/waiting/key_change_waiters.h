@@ -24,6 +24,7 @@ class KeyChangeWaiters {
 
   bool empty() const { return change_waiters_.empty() && reservations_.empty(); }
   bool any_woken() const { return !woken_.empty(); }
+  bool is_awaited(KeyspaceId keyspace, std::string_view key) const;
 
   // Registers a kListenStep. It ends the client's reservations, and wakes and replaces the client's earlier step. A
   // step that names no keys only ends the reservations and is not kept, and then the result is false.

@@ -22,6 +22,12 @@ bool is_unordered(const ClientState& client) {
          client.writes >= Consistency::kOne;
 }
 
+// Under an LRU or LFU policy, a leader counts each key that a transaction locks as used, and does not tell it how a key
+// has been used. The internal commands are EXEC and scripts, which may contain OBJECT.
+bool depends_on_key_uses(const CommandSpec& spec) {
+  return (spec.flags & (kKeepsIdle | kRestoresUse)) != 0 || is_internal(spec.name);
+}
+
 bool is_same_lane(const Lane& one, const Lane& other) {
   return one.kind == other.kind && one.kind != Lane::Kind::kAlone &&
          (one.range == other.range || (one.is_local && other.is_local));
@@ -96,10 +102,15 @@ size_t PipelineOrder::length_of_next_run() {
   const OwnedCommand& first = queue_.front();
   if (!places_.joins_ranges(first.place().keyspace)) return 0;
   const size_t weight_max = first.target().sequence < shortened_until_ ? shortened_to_ : kRunCommandsMax;
+  // After a run was halved, the next ones grow again, so that one obstacle does not slow the whole pipeline. After an
+  // error they do not, because each of them might wait for the same timeout.
+  if (shortened_to_ > 1) shortened_to_ = std::min(2 * shortened_to_, kRunCommandsMax);
+  const bool tracks_uses = sink_.tracks_key_uses(first.place().keyspace);
   size_t length = 0, lanes = 0, weight = 0, bytes = 0;
   Lane last;
   for (const OwnedCommand& command : queue_) {
     if (weight >= weight_max || bytes >= kRunBytesMax || !can_join_run(command) ||
+        (tracks_uses && depends_on_key_uses(*command.spec())) ||
         failure_.refuses_sequence(command.target().sequence, *command.spec()))
       break;
     const Lane lane = lane_of(command);
@@ -171,7 +182,7 @@ bool PipelineOrder::try_take_back(const OwnedCommand& command, bool has_moved) {
 void PipelineOrder::take_back_run(std::vector<OwnedCommand> run, size_t commands_max) {
   CAIRN_ASSERT(!run.empty());
   if (client_.killed) return;
-  shortened_until_ = run.back().target().sequence + 1;
+  shortened_until_ = std::max(shortened_until_, run.back().target().sequence + 1);
   shortened_to_ = commands_max;
   queue_.insert(queue_.begin(), std::make_move_iterator(run.begin()), std::make_move_iterator(run.end()));
   is_streaming_ = false;

@@ -72,6 +72,56 @@ TEST_CASE_METHOD(SpreadKeys, "a pipeline over many ranges is one transaction, an
   CHECK(transactions() == before);
 }
 
+TEST_CASE_METHOD(SpreadKeys, "a blocked client gets a pushed element before the next command of the pipeline") {
+  Session &worker = client(*nodes[1]), &pipeline = client(*nodes.at(GENERATE(0U, 1U, 2U)));
+  send(worker, {GENERATE(Words{"BLPOP", "c", "0"}, Words{"BLPOP", "c", "d", "0"})});
+  h.run_for(kSecond / 2);
+  const Words got = ask_all(
+      pipeline, {{"SET", "a", "1"}, {"SET", "b", "1"}, {"RPUSH", "c", "job"}, {"LPOP", "c"}, {"SET", "a", "2"}});
+  CHECK(got[3] == "$-1\r\n");
+  CHECK(receive(worker) == test::request({"c", "job"}));
+}
+
+TEST_CASE_METHOD(SpreadKeys, "a pipeline that only pushes stays one transaction beside a blocked client") {
+  Session& worker = client(*nodes[1]);
+  send(worker, {{"BRPOP", "c", "0"}});
+  h.run_for(kSecond);
+  ask_all(client(*nodes[0]), {{"SET", "a", "1"}, {"LPUSH", "c", "a"}, {"SET", "b", "1"}, {"LPUSH", "c", "b"}});
+  CHECK(receive(worker) == test::request({"c", "a"}));
+  CHECK(transactions() == 4);
+}
+
+TEST_CASE_METHOD(SpreadKeys, "a pipeline that waits for one key does not keep its other keys locked") {
+  const std::string busy = GENERATE("a", "b", "c", "d");
+  occupy(busy);
+  Session &pipeline = client(*nodes[0]), &other = client(*nodes[1]);
+  send(pipeline, {{"INCR", "a"}, {"INCR", "b"}, {"INCR", "c"}, {"INCR", "d"}});
+  h.run_for(kSecond);
+  for (const char* key : {"a", "b", "c", "d"}) {
+    if (key != busy) CHECK_THAT(ask(other, {"INCR", key}, kSecond / 10), Catch::StartsWith(":"));
+  }
+  h.background_hangs = false;
+  CHECK_THAT(replies(pipeline, 4).back(), Catch::StartsWith(":"));
+}
+
+TEST_CASE_METHOD(SpreadKeys, "the commands around a long script of a pipeline still share commits") {
+  Commands pipeline;
+  for (size_t i = 0; i < 400; ++i) pipeline.push_back({"INCR", std::string(1, "abcd"[i % 4])});
+  pipeline[200] = test::QuietRange::long_script("return redis.call('INCR', KEYS[1])", "a");
+  CHECK(ask_all(client(*nodes[0]), pipeline).back() == ":100\r\n");
+  CHECK(transactions() > 380);
+}
+
+TEST_CASE_METHOD(SpreadKeys,
+                 "under an LRU policy, a pipeline neither touches keys with TTL nor hides their idle time") {
+  Session& session = client(*nodes[0]);
+  REQUIRE(ask(session, {"CONFIG", "SET", "maxmemory-policy", "allkeys-lru"}) == "+OK\r\n");
+  REQUIRE(ask(session, {"MSET", "a", "1", "b", "1", "c", "1"}) == "+OK\r\n");
+  h.run_for(10 * kSecond);
+  const Words idle_time{"EVAL", "return redis.call('OBJECT', 'IDLETIME', KEYS[1]) > 5", "1", "a"};
+  CHECK(ask_all(session, {{"TTL", "a"}, {"TTL", "b"}, {"TTL", "c"}, idle_time}).back() == ":1\r\n");
+}
+
 TEST_CASE("the ranges of a single node need no transaction for a pipeline") {
   SpreadKeys cluster(1);
   Session& session = cluster.client(*cluster.nodes[0]);

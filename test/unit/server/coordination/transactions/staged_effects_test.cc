@@ -49,17 +49,20 @@ TEST_CASE_METHOD(SetAboveEntry, "RENAME and COPY bring a collection of any numbe
   CHECK(std::ranges::count(ask(reader, {"SMEMBERS", "b"}), '$') == 3001);
 }
 
-TEST_CASE_METHOD(SetAboveEntry, "a RENAME that loses a node while its rows are staged is whole or absent, without orphans") {
+TEST_CASE_METHOD(SetAboveEntry,
+                 "a RENAME that loses a node while its rows are staged is whole or absent, without orphans") {
   test::HarnessNode& target = leader_of("b");
   test::HarnessNode& origin = *nodes[&target == nodes[0] ? 1 : 0];
   const size_t rows_before = audited_rows();
   const Replica& replica = *target.node->replicas().at(range_of("b"));
   const LogIndex before = replica.applied();
-  send(client(origin), {{"RENAME", "a", "b"}});
+  Session& renamer = client(origin);
+  send(renamer, {{"RENAME", "a", "b"}});
   wait([&] { return replica.applied().value >= before.value + 5; }, "some pieces");
   const bool loses_origin = GENERATE(false, true);
   restart(loses_origin ? origin : target);
   wait_until_ready();
+  if (!loses_origin) CHECK(receive(renamer) == "+OK\r\n");
   const size_t rows_after = audited_rows();
   if (loses_origin) CHECK(rows_after == rows_before);
   Session& reader = client(*nodes[0]);
