@@ -255,7 +255,7 @@ constexpr KeySpec kKeys[] = {
      "how long a command that was certainly not applied waits for a leader", NUMBER(node.wait_for_leader), 0,
      3600 * kSecond, kCluster},
     {"cluster.wait_for_outcome", KeyKind::kDuration, "[0, 2m]",
-     "how long a write that may have been applied waits for its outcome", NUMBER(node.wait_for_outcome), 0,
+     "how long a write that may have been applied waits for its outcome", NUMBER(node.failures.wait_for_outcome), 0,
      120 * kSecond, kCluster},
     {"cluster.zone", KeyKind::kText, "a name",
      "rack or data center of this node; the replicas of a range go to different ones", TEXT(node.zone)},

@@ -23,6 +23,7 @@ struct FailureSettings {
   Duration probation_time = 5 * kSecond;
   bool lease_reads = false;         // True: a leader answers reads without a quorum, and so relies on its clock.
   Duration follower_staleness = 0;  // Reads on followers may be this old. 0: they are linearizable.
+  Duration wait_for_outcome = 60 * kSecond;  // How long a write that may have been applied waits for its outcome.
 };
 
 struct NodeSettings {
@@ -50,8 +51,7 @@ struct NodeSettings {
   // Limits the rate at which this node sends snapshots. 0 means no limit.
   uint64_t snapshot_bytes_per_second = 256u << 20;
 
-  Duration wait_for_leader = 5 * kSecond;    // How long a command that was certainly not applied waits for a leader.
-  Duration wait_for_outcome = 60 * kSecond;  // How long a write that may have been applied waits for its outcome.
+  Duration wait_for_leader = 5 * kSecond;  // How long a command that was certainly not applied waits for a leader.
   FailureSettings failures;
   // The cluster's format level rises once all nodes have run a newer build for this long.
   Duration upgrade_delay = 600 * kSecond;

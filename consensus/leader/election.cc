@@ -123,7 +123,7 @@ void LeaderLog::campaign(bool transfer) {
     election_deadline_ = kNever;
     return;
   }
-  if (in_boot_silence()) {
+  if (now_ < silent_until_) {
     election_deadline_ = silent_until_;
     return;
   }
@@ -277,7 +277,7 @@ bool LeaderLog::hears_candidate(NodeId from, const VoteRequest& claim) {
     refuse_vote(from, claim, "old term");
   } else if (state_lost_ || (suspect_ && !claim.pre && !claim.unanimous)) {
     refuse_vote(from, claim, "own storage is corrupt");
-  } else if (in_boot_silence()) {
+  } else if (now_ < silent_until_) {
     refuse_vote(from, claim, "silent after start");
   } else if (!claim.transfer && follows_live_leader(from)) {
     refuse_vote(from, claim, "supports another leader");
@@ -378,7 +378,7 @@ void LeaderLog::on_timeout_now(NodeId from, const TimeoutNow& message) {
   if (as_leader() || suspect_) return;
   if (message.term > hard_.term) become_follower(message.term, from);
   if (leader().value != 0 && leader() != from) return;
-  if (in_boot_silence() || !may_campaign()) return;
+  if (now_ < silent_until_ || !may_campaign()) return;
   show({Step::kToldToCampaign, from});
   campaign(true);
 }

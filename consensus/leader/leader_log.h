@@ -108,7 +108,6 @@ class LeaderLog : public ReplicatedLog {
   void send_gated(NodeId to, Message message);
   void event(Event::Kind kind, NodeId node = {}, LogIndex index = {}, std::string detail = {});
   void show(ProtocolEvent step);  // Records a diagnostic event with the current term.
-  bool in_boot_silence() const { return now_ < silent_until_; }
 
   // election.cc
   Duration election_wait();
@@ -206,7 +205,6 @@ class LeaderLog : public ReplicatedLog {
   void on_read(uint64_t id);
   void begin_round();
   void release_reads();
-  bool counts_witness(const Witness& witness) const;
 
   // lease.cc
   Instant lease_end_now(const Leader& leader) const;

@@ -47,17 +47,17 @@ void LeaderLog::release_reads() {
   }
 }
 
-// A follower that has restarted may have lost its votes without knowing it. Only its answer to an append can show that,
-// so it is no witness before it has acknowledged one in its present life.
-bool LeaderLog::counts_witness(const Witness& witness) const {
-  const Leader* lead = as_leader();
-  if (lead == nullptr || suspect_ || applied_ < lead->noop) return false;
-  if (witness.term != hard_.term && !CAIRN_PLANTED("witness-term-ignored")) return false;
-  const auto peer = std::ranges::find(lead->peers, witness.member, &Progress::member);
-  return peer != lead->peers.end() && !peer->suspect && peer->acknowledged && peer->incarnation == witness.incarnation;
-}
-
 uint64_t LeaderLog::confirmed_round(std::span<const Witness> witnesses) const {
+  const Leader* lead = as_leader();
+  if (lead == nullptr || suspect_ || applied_ < lead->noop) return 0;
+  // A follower that has restarted may have lost its votes without knowing it. Only its answer to an append can show
+  // that, so it is no witness before it has acknowledged one in its present life.
+  const auto counts_witness = [&](const Witness& witness) {
+    if (witness.term != hard_.term && !CAIRN_PLANTED("witness-term-ignored")) return false;
+    const auto peer = std::ranges::find(lead->peers, witness.member, &Progress::member);
+    return peer != lead->peers.end() && !peer->suspect && peer->acknowledged &&
+           peer->incarnation == witness.incarnation;
+  };
   uint64_t newest = 0;
   const uint64_t reached = accepted_value([&](NodeId node) -> uint64_t {
     if (node == self_) return UINT64_MAX;

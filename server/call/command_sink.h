@@ -65,6 +65,21 @@ struct Lane {
   bool orders_connection() const { return kind == Kind::kAlone || kind == Kind::kRange; }
 };
 
+// What a session has to know about the ranges to keep its pipeline in order. The defaults describe a server with one
+// range.
+class Lanes {
+ public:
+  virtual ~Lanes() = default;
+  // Returns the lane of a command on this place. For `key` see ordering_key().
+  virtual Lane lane_of(KeyPlace /*place*/, std::string_view /*key*/) const {
+    return {.kind = Lane::Kind::kRange, .has_all_keys = true};
+  }
+  // Whether a command of the session for this range has not been evaluated yet.
+  virtual bool has_waiting_command(uint64_t /*session*/, RangeId /*range*/) { return false; }
+  virtual bool has_leader(RangeId /*range*/) { return true; }                    // As far as this node knows.
+  virtual bool tracks_key_uses(KeyspaceId /*keyspace*/) const { return false; }  // Its policy is LRU or LFU.
+};
+
 // Why a blocking command ends without what it waits for.
 enum class Unblock : uint8_t { kTimeout, kError, kClosed };
 
@@ -111,14 +126,10 @@ class CommandSink {
   // sink takes them out of `run`. If they cannot run together, they come back through Session::take_back_run().
   // Requires: runs_across_ranges().
   virtual void execute_run(std::vector<OwnedCommand>& /*run*/) {}
-  // Returns the lane of a command on this place. For `key` see ordering_key().
-  virtual Lane lane_of(KeyPlace /*place*/, std::string_view /*key*/) const {
-    return {.kind = Lane::Kind::kRange, .has_all_keys = true};
+  virtual Lanes& lanes() {
+    static Lanes of_one_range;
+    return of_one_range;
   }
-  // Whether a command of the session for this range has not been evaluated yet.
-  virtual bool has_waiting_command(uint64_t /*session*/, RangeId /*range*/) { return false; }
-  virtual bool has_leader(RangeId /*range*/) { return true; }                    // As far as this node knows.
-  virtual bool tracks_key_uses(KeyspaceId /*keyspace*/) const { return false; }  // Its policy is LRU or LFU.
   // Hints that commands which are executed next read these keys, of these slots: on leaders, or on any replica.
   virtual void expect(KeyspaceId /*keyspace*/, Argv /*keys*/, std::span<const uint16_t> /*slots*/,
                       bool /*on_followers*/) {}

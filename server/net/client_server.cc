@@ -114,7 +114,7 @@ Result<void> ClientServer::listen_for_cluster_clients(const std::string& address
 Result<void> ClientServer::bind_port(PortKind kind, const std::string& address) {
   CAIRN_ASSERT_MSG(kind != PortKind::kClients && kind != PortKind::kCluster, "these ports listen at once");
   port_of(kind).address = address;
-  if (kind == PortKind::kSentinel) router_.hub().has_sentinel_port = true;
+  if (kind == PortKind::kSentinel) router_.hub().listeners.has_sentinel_port = true;
   return bind_to(port_of(kind).acceptor, address);
 }
 

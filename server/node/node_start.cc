@@ -25,6 +25,15 @@ std::string missing_auxiliary_files(storage::FileSystem& fs, const NodeOptions& 
   }
   return missing;
 }
+
+// Whether leaders on this node answer reads without a quorum, or writes before their commit.
+bool uses_leases(const NodeState& node, const DataPlaneMetrics& counters, Instant now) {
+  constexpr Duration kWeakWritesRemembered = 600 * kSecond;
+  const auto is_weak_keyspace = [&](const auto& keyspace) { return is_weak(node.gate(keyspace.first).mode); };
+  const Instant weak_write_at = counters.replica.weak_write_at;
+  return node.options.failures.lease_reads || std::ranges::any_of(node.directory.keyspaces(), is_weak_keyspace) ||
+         (weak_write_at != 0 && now < weak_write_at + kWeakWritesRemembered);
+}
 }  // namespace
 
 Result<void> Node::start() {
@@ -92,7 +101,7 @@ Result<void> Node::adopt_identity() {
         const bool moves = std::exchange(ticked_, false) && data_plane_.storage().log_moves();
         const double delay = std::max(0.0, data_plane_.admission().write_delay());
         return LinkDriver::Pulse{moves, data_plane_.storage().log_rests(), static_cast<uint64_t>(delay * kPicoseconds),
-                                 data_plane_.uses_leases()};
+                                 uses_leases(state_, data_plane_.counters(), data_plane_.router().now())};
       });
   data_plane_.storage().watch_log_from_now();
   if (on_identity) on_identity(state_.identity);

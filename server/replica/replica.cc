@@ -93,10 +93,6 @@ void Replica::end_turn(bool gather) {
 
 bool Replica::has_unproposed() const { return leadership_ && leadership_->batches().has_open(); }
 
-bool Replica::has_waiting_command(uint64_t session) const {
-  return leadership_ && leadership_->runner().has_waiting_command(session);
-}
-
 bool Replica::expire_due(size_t keys_max) {
   return leadership_ && leadership_->runner().expiry().delete_due_keys(keys_max);
 }
@@ -137,11 +133,7 @@ void Replica::tick() {
 
 // Without `ok` the leadership is gone or going, and its end takes care of the replies.
 void Replica::read_ready(const consensus::ReadReady& ready) {
-  if (ready.ok) round_done(ready.id);
-}
-
-void Replica::round_done(uint64_t round) {
-  if (leadership_) leadership_->batches().round_done(round);
+  if (ready.ok && leadership_) leadership_->batches().round_done(ready.id);
 }
 
 namespace {

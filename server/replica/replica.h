@@ -53,7 +53,6 @@ class Replica final : private LogDriverOwner {
   // Its log is its own, and it leads that (server/ranges/convergent).
   bool convergent() const { return state_.convergent(); }
   void set_gate(const AckGate& gate);
-  Durability durability() const { return log_.rule().mode; }
   Retention retention() const { return state_.retention; }
   void set_retention(Retention retention) {
     state_.retention = retention;
@@ -90,12 +89,7 @@ class Replica final : private LogDriverOwner {
   // Proposes what was evaluated, unless it shall `gather` more, and asks for the read round that this turn needs.
   void end_turn(bool gather);
   bool has_unproposed() const;
-  bool has_waiting_command(uint64_t session) const;  // Whether one of this node's session is queued at the leader.
-  void round_done(uint64_t round);                   // A quorum has confirmed this read round.
-  // The term that this replica may confirm to a leader. None: it may have forgotten votes, or has no leader but itself.
-  std::optional<Term> witnessed_term() const {
-    return core().suspect() || convergent() || blank() ? std::nullopt : std::optional(core().term());
-  }
+  Leadership* leadership() { return leadership_.get(); }  // Null on a follower.
 
   // Deletes at most `keys_max` keys that have expired, if this replica leads. True: there may be more. Cheap if none
   // has.
@@ -158,5 +152,11 @@ class Replica final : private LogDriverOwner {
 
 // The keys of the call lie within the bounds of the replica. Replica::execute() refuses any other call with kReshaped.
 bool is_within_bounds(const Replica& replica, const CommandCall& call);
+
+// The term that the replica may confirm to a leader. None: it may have forgotten votes, or has no leader but itself.
+inline std::optional<Term> witnessed_term(const Replica& replica) {
+  const bool is_trusted = !replica.core().suspect() && !replica.convergent() && !replica.blank();
+  return is_trusted ? std::optional(replica.core().term()) : std::nullopt;
+}
 
 }  // namespace cairn::server

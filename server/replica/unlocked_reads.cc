@@ -124,7 +124,7 @@ bool UnlockedReads::is_confirmed(uint64_t seen_batch, const ReplyTarget& target)
   return true;
 }
 
-void UnlockedReads::confirm(uint64_t seen_batch, ReplyTarget target) {
+void UnlockedReads::confirm(uint64_t seen_batch, ReplyTarget target, const std::shared_ptr<Readers>& readers) {
   ProposalBatcher& batches = runner_.batches();
   // Like the steps of a transaction, it waits for a majority, whatever the durability of the keyspace is.
   target.consistency = replica_.log.rule().mode == Durability::kQuorum ? Consistency::kDefault : Consistency::kQuorum;
@@ -134,7 +134,18 @@ void UnlockedReads::confirm(uint64_t seen_batch, ReplyTarget target) {
   const CommandCall call{&kReadKeysCommand, argv, {replica_.shape.keyspace_id, 0}, 2, target};
   if (batches.settle_read(call, reply, 0, batches.next_order(), std::min(seen_batch, batches.newest())) ==
       ReplyDelivery::kWritten)
-    replica_.replies.deliver(target, kConfirmed);
+    return replica_.replies.deliver(target, kConfirmed);
+  if (!replica_.may_read_at_once()) last_confirmation_ = {batches.unbegun_round(), seen_batch, readers};
+}
+
+std::shared_ptr<UnlockedReads::Readers> UnlockedReads::find_open_confirmation(uint64_t seen_batch) {
+  const ProposalBatcher& batches = runner_.batches();
+  const Confirmation& last = last_confirmation_;
+  if (last.round == 0 || seen_batch > std::max(last.seen_batch, batches.done()) ||
+      last.round != batches.unbegun_round())
+    return nullptr;
+  const std::shared_ptr<Readers> readers = last.readers.lock();
+  return readers && !readers->empty() ? readers : nullptr;
 }
 
 }  // namespace cairn::server

@@ -23,6 +23,8 @@ class UnlockedReads {
   static constexpr uint64_t kAliveForMs = 500;
   static constexpr std::string_view kConfirmed = "+CONFIRMED\r\n";
 
+  using Readers = std::vector<std::function<void(bool is_confirmed)>>;
+
   // What one pass over some keys of the range has gathered.
   struct Pass {
     uint64_t time_ms = 0;  // Keys expire by this time.
@@ -63,7 +65,11 @@ class UnlockedReads {
   // True: the batch is committed, and the lease proves that this node still leads.
   bool is_confirmed(uint64_t seen_batch, const ReplyTarget& target);
   // Delivers kConfirmed to the target once both are known to be true, and otherwise an error. It may do so at once.
-  void confirm(uint64_t seen_batch, ReplyTarget target);
+  // The target's receiver passes the reply to `readers`, and empties that list.
+  void confirm(uint64_t seen_batch, ReplyTarget target, const std::shared_ptr<Readers>& readers);
+  // Returns the readers of a confirmation that also covers a read of this moment, because its round has not begun yet.
+  // Null: there is none.
+  std::shared_ptr<Readers> find_open_confirmation(uint64_t seen_batch);
 
   void note_effects(std::string_view operations) {
     if (writes_.is_recording()) writes_.record(operations);
@@ -79,6 +85,11 @@ class UnlockedReads {
     Task task;
   };
 
+  struct Confirmation {
+    uint64_t round = 0, seen_batch = 0;
+    std::weak_ptr<Readers> readers = {};
+  };
+
   Evaluation evaluate(const CommandCall& call, RespWriter& reply, uint64_t time_ms, EvaluationState* fetched);
   bool take_missing_rows(Pass& pass);
   void run_unblocked_waiters();
@@ -88,6 +99,7 @@ class UnlockedReads {
   const CommandQueues& queues_;
   const LockTable& locks_;
   uint64_t& shown_batch_;
+  Confirmation last_confirmation_;
   RecentWrites writes_;
   std::vector<Waiter> waiters_;
   std::string key_prefix_;

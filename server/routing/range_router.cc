@@ -37,6 +37,11 @@ void record_indeterminate_metrics(std::string_view reply, IndeterminateMetrics& 
 bool is_elected_leader(const Replica* replica) {
   return replica != nullptr && !replica->convergent() && replica->is_elected();
 }
+
+bool is_convergent_range(const Directory& directory, RangeId range) {
+  const sharding::RangeDescriptor* row = directory.find_range(range);
+  return row != nullptr && consensus::is_convergent(row->keyspace_id);
+}
 }  // namespace
 
 RangeRouter::RangeRouter(const DataPlanePart& part, Ranges& ranges, ConvergentRanges& convergent, Relay& relay,
@@ -47,7 +52,7 @@ RangeRouter::RangeRouter(const DataPlanePart& part, Ranges& ranges, ConvergentRa
       relay_(relay),
       hub_(hub),
       resume_(std::move(resume)),
-      forwarding_(loop_, *this, relay, node_.options.wait_for_leader),
+      forwarding_(loop_, *this, relay, node_.options.wait_for_leader, &node_.options.failures.wait_for_outcome),
       in_doubt_resolver_(loop_, [this](const CommandCall& call, RangeId range, Instant deadline, ReplyDone done) {
         ask(call, range, std::move(done), deadline);
       }) {}
@@ -123,8 +128,8 @@ void RangeRouter::run_or_refuse_forwarded(RangeId range, Replica* replica, const
 }
 
 void RangeRouter::refuse_with_leader_hint(const ReplyTarget& target, RangeId range, NodeId leader) {
-  peer_commands_.refuse_command_and_stream(target, range,
-                                           is_convergent(range) ? convergent_.alternative_coordinator(range) : leader);
+  peer_commands_.refuse_command_and_stream(
+      target, range, is_convergent_range(node_.directory, range) ? convergent_.alternative_coordinator(range) : leader);
 }
 
 void RangeRouter::ask(CommandCall call, RangeId range, ReplyDone done, Instant deadline) {
@@ -147,7 +152,8 @@ void RangeRouter::redispatch(const CommandCall& call, RangeId range) {
     // A leader also returns commands while it logs a split or a similar change. It names itself, so that the origin
     // does not conclude that the range has no leader.
     if (is_elected_leader(ranges_.find(range))) return refuse_with_leader_hint(target, range, node_.identity.node);
-    return refuse_with_leader_hint(target, range, is_convergent(range) ? NodeId{} : leader_of(range));
+    return refuse_with_leader_hint(target, range,
+                                   is_convergent_range(node_.directory, range) ? NodeId{} : leader_of(range));
   }
   // No other leader can confirm what this one has read without locks.
   if (target.kind == Kind::kStep || call.spec == &kEvictCommand || call.spec == &kReadKeysCommand)
@@ -169,8 +175,6 @@ void RangeRouter::inquire(InDoubtQuery inquiry) {
   in_doubt_resolver_.schedule_outcome_query(std::move(inquiry));
 }
 
-Duration RangeRouter::wait_for_outcome() const { return node_.options.wait_for_outcome; }
-
 void RangeRouter::hold_behind(const ReplyTarget& script, RangeId range) {
   if (script.kind == ReplyTarget::Kind::kPeer) peer_commands_.refuse_behind(script, range);
   if (script.kind == ReplyTarget::Kind::kSession && awaited(script)) forwarding_.connections().hold_behind(script);
@@ -180,23 +184,14 @@ bool RangeRouter::try_return_to_session(const OwnedCommand& command, bool has_mo
   const ReplyTarget& target = command.target();
   Session* session = target.kind == ReplyTarget::Kind::kSession ? hub_.find(target.id) : nullptr;
   if (session == nullptr || !session->try_take_back(command, has_moved)) return false;
-  go_on_with_queued_later(target.id);
+  loop_.run_later([this, id = target.id] { hub_.go_on_with_queued(id); });
   return true;
-}
-
-void RangeRouter::go_on_with_queued_later(uint64_t session) {
-  loop_.run_later([this, session] {
-    Session* found = hub_.find(session);
-    if (found == nullptr) return;
-    found->go_on_with_queued();
-    hub_.notify_owner(session);
-  });
 }
 
 std::optional<KnownLog> RangeRouter::known_log(RangeId range) {
   if (!node_.directory.is_loaded() || range == kSystemRange) return std::nullopt;
   const Replica* replica = ranges_.find(range);
-  if (replica != nullptr ? replica->convergent() : is_convergent(range)) return std::nullopt;
+  if (replica != nullptr ? replica->convergent() : is_convergent_range(node_.directory, range)) return std::nullopt;
   KnownLog log = known_logs_[range];
   if (replica != nullptr) log.commit = std::max(log.commit, replica->core().commit_index());
   return log;
@@ -231,7 +226,7 @@ std::optional<ForwardFrame::Witness> RangeRouter::witness_for(const CommandSpec&
   const bool ends_there = !is_attempt(spec) && &spec != &kCoordinateReadsCommand && &spec != &kCoordinateWritesCommand;
   if (!(is_of_client && ends_there) && &spec != &kReadIndexCommand) return std::nullopt;
   const Replica* replica = node_.level() >= kWitnessLevel ? ranges_.find(range) : nullptr;
-  const std::optional<Term> term = replica != nullptr ? replica->witnessed_term() : std::nullopt;
+  const std::optional<Term> term = replica != nullptr ? witnessed_term(*replica) : std::nullopt;
   return term ? std::optional(ForwardFrame::Witness{replica->id(), *term}) : std::nullopt;
 }
 
@@ -239,11 +234,6 @@ bool RangeRouter::leads(RangeId range) {
   Replica* replica = ranges_.find(range);
   if (replica != nullptr && replica->convergent()) return convergent_.coordinator_of(range) == node_.identity.node;
   return replica != nullptr && replica->leads();
-}
-
-bool RangeRouter::is_convergent(RangeId range) const {
-  const sharding::RangeDescriptor* row = node_.directory.find_range(range);
-  return row != nullptr && consensus::is_convergent(row->keyspace_id);
 }
 
 bool RangeRouter::execute_here(RangeId range, const CommandCall& call, std::string& bytes) {
@@ -264,7 +254,8 @@ bool RangeRouter::execute_here(RangeId range, const CommandCall& call, std::stri
 
 NodeId RangeRouter::leader_of(RangeId range) {
   const Replica* replica = ranges_.find(range);
-  if ((replica == nullptr || replica->blank() || replica->convergent()) && is_convergent(range)) {
+  if ((replica == nullptr || replica->blank() || replica->convergent()) &&
+      is_convergent_range(node_.directory, range)) {
     const NodeId origin = convergent_.coordinator_of(range);
     return origin == node_.identity.node ? NodeId{} : origin;
   }
@@ -307,7 +298,7 @@ NodeId RangeRouter::next_node_to_ask(RangeId range, const Replica* replica, cons
 }
 
 void RangeRouter::learn_leader(RangeId range, NodeId refuser, NodeId leader) {
-  if (is_convergent(range)) return convergent_.record_coordinator_hint(range, leader);
+  if (is_convergent_range(node_.directory, range)) return convergent_.record_coordinator_hint(range, leader);
   std::set<NodeId>& refusers = refusers_[range];
   refusers.insert(refuser);
   refusers.erase(leader);
@@ -353,7 +344,7 @@ Destination RangeRouter::destination(const OwnedCommand& command, RangeId range)
   }
   const std::optional<RangeId> now = find_range_for_key(command.place(), command.key());
   if (!now) return {Destination::Kind::kUnknown};
-  if (has_split(command.place()))
+  if (has_split(*this, command.place()))
     return {command.spec() == &kAttemptCommand ? Destination::Kind::kGone : Destination::Kind::kSplit, *now, kReshaped};
   // A transaction attempt is tied to a term and log index of its range, so it cannot follow its key to another range.
   const bool bound = now != range && command.spec() == &kAttemptCommand;

@@ -62,7 +62,6 @@ class RangeRouter final : DataPlanePart, public ReplicaReplies, private Forwardi
   void learn_log(const KnownLogFrame& log) { known_logs_[log.range] = {log.term, log.commit}; }
 
   bool try_return_to_session(const OwnedCommand& command, bool has_moved) override;
-  void go_on_with_queued_later(uint64_t session);  // The session has taken commands back.
 
   ReplyAddress register_reply_callback(ReplyDone done);
   bool awaited(const ReplyAddress& address) const;  // False: the address names a connection that is gone.
@@ -84,8 +83,6 @@ class RangeRouter final : DataPlanePart, public ReplicaReplies, private Forwardi
   std::string_view deleted_keyspace_error(KeyspaceId keyspace) const;
   // Whether it is a hash keyspace in which one range has all slots.
   bool is_single_range_keyspace(KeyspaceId keyspace) const;
-  // Whether the command needs all keys of its keyspace in one range, while the keyspace does not have a single range.
-  bool has_split(KeyPlace place) const { return place.needs_all_keys && !is_single_range_keyspace(place.keyspace); }
   // The last leader of the range that this node has heard of, or 0.
   NodeId last_leader(RangeId range) const {
     const auto hint = leader_hints_.find(range);
@@ -120,7 +117,6 @@ class RangeRouter final : DataPlanePart, public ReplicaReplies, private Forwardi
   NodeId leader_of(RangeId range) override;
   void learn_leader(RangeId range, NodeId refuser, NodeId leader) override;
   void inquire(InDoubtQuery inquiry) override;
-  Duration wait_for_outcome() const override;
   bool resume(const CommandCall& call, Instant deadline) override { return resume_(call, deadline); }
 
   // Whether the local replica, which may be null, can run the call: it has the keys, and leads or coordinates the
@@ -135,7 +131,6 @@ class RangeRouter final : DataPlanePart, public ReplicaReplies, private Forwardi
   // Returns the node that most likely leads the range or knows its leader, apart from those in `refusers`, or 0.
   // `replica` is the local one, or null.
   NodeId next_node_to_ask(RangeId range, const Replica* replica, const std::set<NodeId>* refusers) const;
-  bool is_convergent(RangeId range) const;
 
   Ranges& ranges_;
   ConvergentRanges& convergent_;
@@ -159,6 +154,11 @@ class RangeRouter final : DataPlanePart, public ReplicaReplies, private Forwardi
   std::map<uint64_t, ReplyDone> callbacks_;
   uint64_t next_callback_ = 1;
 };
+
+// Whether the command needs all keys of its keyspace in one range, while the keyspace does not have a single range.
+inline bool has_split(const RangeRouter& router, KeyPlace place) {
+  return place.needs_all_keys && !router.is_single_range_keyspace(place.keyspace);
+}
 
 // Returns the id of the queue in which a call keeps its order. A client's calls share one queue. Each call of the node
 // itself has its own, so none waits for another.

@@ -71,6 +71,13 @@ void SessionHub::deliver(uint64_t id, uint64_t sequence, std::string_view reply,
   notify_owner(id);
 }
 
+void SessionHub::go_on_with_queued(uint64_t id) {
+  Session* session = find(id);
+  if (session == nullptr) return;
+  session->go_on_with_queued();
+  notify_owner(id);
+}
+
 Session* SessionHub::find(uint64_t id) const {
   const auto found = sessions_.find(id);
   return found == sessions_.end() ? nullptr : found->second;

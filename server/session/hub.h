@@ -135,7 +135,6 @@ class SessionHub {
   std::function<bool(uint64_t session, Unblock reason)> unblock;  // Does CommandSink::unblock() for another node.
   std::function<void(std::string_view host, std::string_view library)> cluster_client_met;  // for the other nodes
   std::function<SentinelView(ListenerKind)> sentinel_view;  // The argument is the kind of the client's connection.
-  bool has_sentinel_port = false;
 
   explicit SessionHub(std::map<std::string, std::string> parameters = {}) : fixed_(std::move(parameters)) {}
   Parameters& parameters() const { return *parameters_; }
@@ -154,7 +153,8 @@ class SessionHub {
   const std::unordered_map<uint64_t, Session*>& sessions() const { return sessions_; }
   Session* find(uint64_t id) const;
   void deliver(uint64_t id, uint64_t sequence, std::string_view reply, Instant at = 0);  // unless the client is gone
-  std::vector<Session*> in_order() const;                                                // by id
+  void go_on_with_queued(uint64_t id);     // Starts the commands that the session has taken back, unless it is gone.
+  std::vector<Session*> in_order() const;  // by id
   void script_has_run(std::string_view calls);  // as ScriptCommandStats::encode() writes them
 
   // The table of users has changed. Connections lose what it no longer allows.

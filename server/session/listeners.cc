@@ -126,6 +126,11 @@ void Listeners::end_moved_shard_subscriptions() {
   hub_.run_after(kMillisecond, [this] { end_moved_shard_subscriptions(); });
 }
 
+bool Listeners::has_subscribers() const {
+  return std::ranges::any_of(std::array{Topic::kChannel, Topic::kPattern, Topic::kShardChannel},
+                             [this](Topic topic) { return !subscriptions_.names(topic).empty(); });
+}
+
 void Listeners::close_subscribers_of_lost_messages() {
   const LostMessages lost = std::exchange(lost_, {});
   std::set<uint64_t> concerned;

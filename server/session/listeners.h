@@ -38,6 +38,8 @@ class Listeners {
   bool acl_allows_subscriptions(const ClientState& client, const acl::User& user) const;
 
   const Subscriptions& subscriptions() const { return subscriptions_; }
+  bool has_subscribers() const;  // Whether any connection has a channel, a pattern or a shard channel.
+  bool has_sentinel_port = false;
   bool monitored() const { return !monitors_.empty(); }
   // Shows a command to the monitors. `client` is the address of its sender, or "lua".
   void post_monitor_line(uint64_t wall_us, uint32_t database, std::string_view client, Argv argv);

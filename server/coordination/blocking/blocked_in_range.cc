@@ -59,7 +59,7 @@ void BlockedInRange::start_next_attempt() {
 }
 
 void BlockedInRange::send_attempt() {
-  if (under_way_ == 0 && range_router_.has_split(call_.place)) return restart_as_cross_range_wait();
+  if (under_way_ == 0 && has_split(range_router_, call_.place)) return restart_as_cross_range_wait();
   if (const RangeId now = range_router_.find_range_for_key(call_.place, key_).value_or(range_);
       now != range_ && under_way_ == 0) {
     range_ = now;  // The new range has no receipts of the old one.
@@ -139,7 +139,7 @@ void BlockedInRange::update_verdict_from_reply(uint64_t attempt, std::string_vie
     unsure_ = true;
     verdict_ = reply;
   } else if (is_indeterminate(outcome_of(reply))) {
-    if (!std::exchange(unsure_, takes_)) outcome_due_ = loop_.now() + node_.options.wait_for_outcome;
+    if (!std::exchange(unsure_, takes_)) outcome_due_ = loop_.now() + node_.options.failures.wait_for_outcome;
     ++losses_;
     verdict_.clear();
   } else if (outcome_of(reply) == Outcome::kNotApplied && awaits_outcome()) {

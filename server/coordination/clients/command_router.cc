@@ -222,33 +222,6 @@ void CommandRouter::execute_run(std::vector<OwnedCommand>& run) {
   transactions_.execute_run(std::move(run));
 }
 
-// A keyspace that acknowledges writes before their commit can lose any of them in a failover, so it promises no order.
-Lane CommandRouter::lane_of(KeyPlace place, std::string_view key) const {
-  if (consensus::is_convergent(place.keyspace)) return {Lane::Kind::kKeys};
-  const Replica* replica = is_ordered(place.keyspace) ? ranges_.find_replica_for_key(place, key) : ranges_.at(place);
-  if (is_weak(replica != nullptr ? replica->durability() : node_.gate(place.keyspace).mode)) return {Lane::Kind::kKeys};
-  if (replica == nullptr) {
-    const std::optional<RangeId> range = ranges_.map().locate(place, key);
-    return range ? Lane{Lane::Kind::kRange, *range} : Lane();
-  }
-  const consensus::Configuration& members = replica->core().configuration();
-  const bool is_local = members.voters.size() == 1 && !members.joint() && replica->leads();
-  const bool has_all_keys = !is_ordered(place.keyspace) && replica->shape().has_all_slots();
-  return {Lane::Kind::kRange, replica->range(), is_local, has_all_keys};
-}
-
-bool CommandRouter::tracks_key_uses(KeyspaceId keyspace) const {
-  return hub_.size_limits != nullptr && tracks_uses(hub_.size_limits->cache_state_of(keyspace).policy);
-}
-
-bool CommandRouter::has_waiting_command(uint64_t session, RangeId range) {
-  const Forwarding& forwarding = range_router_.forwarding();
-  if (forwarding.busy(session, range) || forwarding.unrouted(session)) return true;
-  if (counters_.replica.waiting_bytes == 0) return false;
-  const Replica* replica = ranges_.find(range);
-  return replica == nullptr || replica->has_waiting_command(session);
-}
-
 bool CommandRouter::retry_unrouted_command(const CommandCall& waited, Instant deadline) {
   if (range_router_.try_return_to_session(OwnedCommand(waited), /*has_moved=*/true)) return true;
   const CommandCall call = reroute_by_prefix_rules(waited, hub_.keyspaces);
@@ -266,8 +239,8 @@ bool CommandRouter::retry_unrouted_command(const CommandCall& waited, Instant de
   if (!consensus::is_convergent(call.place.keyspace) && start_blocking_command(call)) return true;
   // After a split, the call goes back to its session. In a forwarding queue it could be overtaken by later commands for
   // other ranges.
-  range_router_.has_split(call.place) ? range_router_.deliver(call.target, sent_back_reply(call))
-                                      : range_router_.run_locally_or_forward(call.target.id, *range, call, deadline);
+  has_split(range_router_, call.place) ? range_router_.deliver(call.target, sent_back_reply(call))
+                                       : range_router_.run_locally_or_forward(call.target.id, *range, call, deadline);
   return true;
 }
 

@@ -10,6 +10,7 @@
 #include "server/cluster/state/data_plane_host.h"
 #include "server/coordination/blocking/blocked_in_range.h"
 #include "server/coordination/clients/flush_guard.h"
+#include "server/coordination/clients/range_lanes.h"
 #include "server/coordination/clients/row_prefetcher.h"
 #include "server/coordination/clients/time_series_command_runner.h"
 #include "server/coordination/indexes/search_command_runner.h"
@@ -33,11 +34,7 @@ class CommandRouter final : DataPlanePart, public CommandSink {
 
   // Takes up a command that has waited for this node to learn its ranges. False: it has to wait longer.
   bool retry_unrouted_command(const CommandCall& waited, Instant deadline);
-  void tick(Instant now) {
-    large_commands_.tick(now);
-    indexes_.close_orphaned_or_idle_cursors();
-    tell_peers_of_cluster_scans();
-  }
+  void tick(Instant now);
   void stop() { blocked_.stop(); }
   // Runs a command that walks over keys (CommandPlace::kWalk), such as SCAN. Requires: its arguments are valid. `done`
   // gets its reply in a later iteration of the event loop.
@@ -60,10 +57,7 @@ class CommandRouter final : DataPlanePart, public CommandSink {
   bool execute(const CommandSpec& spec, Argv argv, KeyPlace place, ReplySlot where, int proto,
                RespWriter& reply) override;
   void execute_run(std::vector<OwnedCommand>& run) override;
-  Lane lane_of(KeyPlace place, std::string_view key) const override;
-  bool has_waiting_command(uint64_t session, RangeId range) override;
-  bool tracks_key_uses(KeyspaceId keyspace) const override;
-  bool has_leader(RangeId range) override { return range_router_.expected_leader(range).value != 0; }
+  Lanes& lanes() override { return lanes_; }
   void execute_everywhere(const CommandSpec& spec, Argv argv, KeyPlace place, ReplySlot where, int proto) override;
   bool scan_at_once(Argv argv, KeyPlace place, uint64_t session, RespWriter& reply) override;
   void client_closed(uint64_t session) override;
@@ -110,7 +104,6 @@ class CommandRouter final : DataPlanePart, public CommandSink {
 
   // command_router_everywhere.cc
   void dispatch_all_ranges_command(const CommandCall& call, Instant deadline);
-  void tell_peers_of_cluster_scans();
   // Runs KEYS as a transaction. False: it has to walk over the ranges instead.
   bool list_keys_atomically(const CommandCall& call, Instant deadline);
   void run_key_scan(const CommandCall& call, ReplyDone done);
@@ -135,6 +128,7 @@ class CommandRouter final : DataPlanePart, public CommandSink {
   SystemRowStore& system_rows_;
   TransactionCoordinator& transactions_;
   SessionHub& hub_;
+  RangeLanes lanes_{*this, ranges_, range_router_, hub_};
   BlockedConnections blocked_{*this, range_router_};
   BlockedInRange::Shared blocked_in_range_{ranges_, transactions_};
   SearchCommandRunner indexes_{*this, ranges_, range_router_, system_rows_};

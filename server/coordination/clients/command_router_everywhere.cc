@@ -93,6 +93,11 @@ bool has_merge_under_way(const Directory& directory, KeyspaceId keyspace) {
     return row.keyspace_id == keyspace && row.order.merges();
   });
 }
+
+void tell_peers_of_cluster_scans(SessionHub& hub, uint32_t level, Instant now) {
+  if (level < kWholeScansLevel) return;
+  for (const Notice& notice : hub.scan_share.take_due_notices(now)) hub.peers->queue_notice({}, notice);
+}
 }  // namespace
 
 void CommandRouter::execute_everywhere(const CommandSpec& spec, Argv argv, KeyPlace place, ReplySlot where, int proto) {
@@ -163,16 +168,17 @@ void CommandRouter::run_key_scan(const CommandCall& call, ReplyDone done) {
   if (covers_only_own_slots(call)) {
     ScanShare& share = hub_.scan_share;
     slots = call.spec->form == CommandForm::kScan ? share.slots_for_page(loop_.now()) : share.advertised();
-    tell_peers_of_cluster_scans();
+    tell_peers_of_cluster_scans(hub_, level(), loop_.now());
   }
   const auto walk = std::make_shared<KeyspaceWalk>(loop_, ask, call, std::move(done), node_.memory.get());
   walk->set_moves(moves);
   walk->start(call.argv, std::move(slots), level());
 }
 
-void CommandRouter::tell_peers_of_cluster_scans() {
-  if (level() < kWholeScansLevel) return;
-  for (const Notice& notice : hub_.scan_share.take_due_notices(loop_.now())) hub_.peers->queue_notice({}, notice);
+void CommandRouter::tick(Instant now) {
+  large_commands_.tick(now);
+  indexes_.close_orphaned_or_idle_cursors();
+  tell_peers_of_cluster_scans(hub_, level(), now);
 }
 
 // KEYS travels as it does inside MULTI. A client that accepts stale reads does not pay for locks, and only the pages of

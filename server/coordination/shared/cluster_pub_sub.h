@@ -145,7 +145,6 @@ class ClusterPubSub final : DataPlanePart, public Peers {
   void follow_leaders(NodeId from, const Notice& notice);
   void finish_handovers();
   void receive_message(NodeId from, Notice message);
-  bool has_subscribers() const;
   void close_subscribers(const MessageScope& scope);
   void close_subscribers_of_unled_ranges(Instant now);
   void watch_for_losses(Instant now);

@@ -125,7 +125,7 @@ void ClusterPubSub::follow_leaders(NodeId from, const Notice& notice) {
     case Notice::Kind::kMessagesLost: return close_subscribers(MessageScope::of_loss_notice(notice));
     case Notice::Kind::kTenureEnded: handovers_.note_end(Tenure::of_notice(notice), now); break;
     default:
-      if (has_subscribers()) handovers_.note_takeover(from, Takeover::of_notice(notice), now);
+      if (hub_.listeners.has_subscribers()) handovers_.note_takeover(from, Takeover::of_notice(notice), now);
   }
   finish_handovers();
 }
@@ -140,19 +140,14 @@ void ClusterPubSub::receive_message(NodeId from, Notice message) {
   if (!handovers_.hold(from, message)) deliver_to_local_clients(std::move(message));
 }
 
-bool ClusterPubSub::has_subscribers() const {
-  return std::ranges::any_of(std::array{Topic::kChannel, Topic::kPattern, Topic::kShardChannel},
-                             [this](Topic topic) { return !hub_.listeners.subscriptions().names(topic).empty(); });
-}
-
 void ClusterPubSub::close_subscribers(const MessageScope& scope) {
-  if (has_subscribers()) hub_.listeners.note_loss(widened_by_scripts(scope), audience_->events() != 0);
+  if (hub_.listeners.has_subscribers()) hub_.listeners.note_loss(widened_by_scripts(scope), audience_->events() != 0);
 }
 
 // A node that is cut off hears of no loss. Its subscribers must not wait for the link, because another node may serve
 // them. So it closes them again and again. Otherwise once is enough, because the next leader reports its own loss.
 void ClusterPubSub::close_subscribers_of_unled_ranges(Instant now) {
-  if (!has_subscribers() && unled_since_.empty()) return;
+  if (!hub_.listeners.has_subscribers() && unled_since_.empty()) return;
   const std::map<RangeId, Instant> before = std::exchange(unled_since_, {});
   const bool is_cut_off = range_router_.expected_leader(RangeId{0}).value == 0;
   for (const auto& [range, row] : node_.directory.ranges()) {

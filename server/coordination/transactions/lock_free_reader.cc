@@ -24,7 +24,7 @@ bool has_same_manner(const OwnedCommand& one, const OwnedCommand& other) {
 }  // namespace
 
 struct LockFreeReader::Read {
-  std::vector<OwnedCommand> commands;
+  TransactionBatch batch;
   Done done;
   Instant began = 0, step_began = 0;
   uint32_t attempts = 0;
@@ -65,9 +65,9 @@ void LockFreeReader::serve(const CommandCall& call) {
       ->start([this, target = call.target](const ReadKeysAnswer& answer) { router_.deliver(target, answer.encode()); });
 }
 
-void LockFreeReader::read(std::vector<OwnedCommand> commands, Done done) {
+void LockFreeReader::read(TransactionBatch batch, Done done) {
   const uint64_t number = ++last_number_;
-  reads_.emplace(number, std::make_shared<Read>(std::move(commands), std::move(done), loop_.now()));
+  reads_.emplace(number, std::make_shared<Read>(std::move(batch), std::move(done), loop_.now()));
   start_attempt(number);
 }
 
@@ -82,17 +82,18 @@ bool LockFreeReader::leads_range_of(KeyspaceId keyspace, std::string_view key) c
 
 // False: the commands need locks.
 bool LockFreeReader::make_plan(Read& read) {
-  const KeyspaceId keyspace = read.commands.front().place().keyspace;
+  const KeyspaceId keyspace = read.batch.keyspace();
   read.plan = {};
   leaders_.clear();
   size_t keys = 0, bytes = 0;
-  for (const OwnedCommand& owned : read.commands) {
+  for (const PendingTransaction& member : read.batch.members) {
+    const OwnedCommand& owned = member.command;
     const std::optional<KeyCommand> command = key_command_of(*owned.spec());
     const Argv argv = owned.call(argv_).argv;
     keys += argv.size() - 1;
     bytes += owned.size();
     if (!command || keys > kUnlockedKeysMax || bytes > kUnlockedKeyBytesMax ||
-        !has_same_manner(owned, read.commands.front()))
+        !has_same_manner(owned, read.batch.first()))
       return false;
     read.plan.add_command(*command, argv.size() - 1);
     for (const std::string_view key : argv.subspan(1)) {
@@ -136,7 +137,7 @@ void LockFreeReader::send_step(uint64_t number, Read& read, size_t index) {
   part.request.step = read.step;
   part.request.time_ms = read.time_ms;
   part.request.marks = std::move(part.answer.marks);
-  const OwnedCommand& first = read.commands.front();
+  const OwnedCommand& first = read.batch.first();
   const KeyPlace place{first.place().keyspace, sharding::key_slot(part.request.keys.front()), first.place().database};
   CommandCall call{&kReadKeysCommand, {}, place, first.proto(), {}};
   call.target.no_touch = first.target().no_touch;
@@ -198,7 +199,7 @@ void LockFreeReader::count_answer(uint64_t number, Read& read) {
 
 void LockFreeReader::finish(uint64_t number, std::span<const std::string> replies) {
   const std::shared_ptr<Read> read = std::move(reads_.extract(number).mapped());
-  read->done(replies);
+  read->done(std::move(read->batch), replies);
 }
 
 void LockFreeReader::tick() {
@@ -214,7 +215,7 @@ void LockFreeReader::tick() {
 void LockFreeReader::fail_all_for_shutdown() {
   while (!reads_.empty()) {
     const auto& [number, read] = *reads_.begin();
-    finish(number, std::vector(read->commands.size(), std::string(kShuttingDown)));
+    finish(number, std::vector(read->batch.members.size(), std::string(kShuttingDown)));
   }
 }
 

@@ -6,6 +6,7 @@
 #include <span>
 
 #include "server/coordination/transactions/read_plan.h"
+#include "server/coordination/transactions/transaction_batch.h"
 #include "server/routing/range_router.h"
 
 namespace cairn::server {
@@ -20,8 +21,8 @@ inline bool reads_each_key_alone(const CommandSpec& spec) {
 // Thread safety: on the range loop.
 class LockFreeReader : DataPlanePart {
  public:
-  // Gets one reply for each command, or none if the commands have to take locks.
-  using Done = std::function<void(std::span<const std::string> replies)>;
+  // Gets the batch back, with one reply for each command, or with none if the commands have to take locks.
+  using Done = std::function<void(TransactionBatch batch, std::span<const std::string> replies)>;
 
   LockFreeReader(const DataPlanePart& part, Ranges& ranges, RangeRouter& router)
       : DataPlanePart(part), ranges_(ranges), router_(router) {}
@@ -30,7 +31,7 @@ class LockFreeReader : DataPlanePart {
   bool try_read_at_once(const CommandCall& call, RespWriter& reply);
   // Reads the keys of consecutive commands of one connection and keyspace, all as of one moment. `done` runs once,
   // perhaps inside this call.
-  void read(std::vector<OwnedCommand> commands, Done done);
+  void read(TransactionBatch batch, Done done);
   void serve(const CommandCall& call);  // Answers a kReadKeysCommand.
 
   void tick();

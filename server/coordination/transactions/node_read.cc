@@ -247,13 +247,21 @@ void NodeRead::confirm_ranges() {
   cancel_timer();
   waits_ = 1;
   for (const Range& range : ranges_) {
-    if (range.reads->is_confirmed(range.pass.seen_batch, call_.target)) continue;
+    // A short pipeline has about one key in each range, so a confirmation of its own would cost as much as that read.
+    auto readers = call_.target.trace == 0 ? range.reads->find_open_confirmation(range.pass.seen_batch) : nullptr;
+    const bool is_first = readers == nullptr;
+    if (is_first && range.reads->is_confirmed(range.pass.seen_batch, call_.target)) continue;
+    if (is_first) readers = std::make_shared<UnlockedReads::Readers>();
     ++waits_;
+    readers->emplace_back(
+        [self = shared_from_this()](bool is_confirmed) { self->end_wait(is_confirmed, &NodeRead::finish); });
+    if (!is_first) continue;
     ReplyTarget target = call_.target;
-    target.reply_to(host_.router.register_reply_callback([self = shared_from_this()](std::string_view reply) {
-      self->end_wait(reply == UnlockedReads::kConfirmed, &NodeRead::finish);
+    target.reply_to(host_.router.register_reply_callback([readers](std::string_view reply) {
+      const bool is_confirmed = reply == UnlockedReads::kConfirmed;
+      for (const auto& reader : std::exchange(*readers, {})) reader(is_confirmed);
     }));
-    range.reads->confirm(range.pass.seen_batch, target);
+    range.reads->confirm(range.pass.seen_batch, target, readers);
   }
   end_wait(true, &NodeRead::finish);
 }

@@ -12,6 +12,7 @@
 #include "server/commands/rows/feed.h"
 #include "server/commands/scripting/script_call.h"
 #include "server/commands/transaction.h"
+#include "server/coordination/transactions/named_keys.h"
 #include "server/replica/waiting/write_receipts.h"
 #include "server/resp/messages.h"
 
@@ -85,7 +86,7 @@ size_t TransactionAttempt::scanned_range_count() const {
 
 void TransactionAttempt::start(KeyNames extra_keys_to_lock) {
   further_keys_ = std::move(extra_keys_to_lock);
-  unwanted_ = evaluator().named_keys();
+  unwanted_ = named_keys_of(evaluator().commands());
   unwanted_.insert(unwanted_.end(), further_keys_.begin(), further_keys_.end());
   register_initial_keys();
 }
@@ -331,7 +332,7 @@ bool TransactionAttempt::try_begin_evaluation() {
 void TransactionAttempt::evaluate_commands() {
   CAIRN_ASSERT_MSG(unanswered_ == 0, "rows could arrive during the evaluation");
   if (plan_.killed && *plan_.killed) return end_and_notify_owner(End::kFailed, kScriptKilled);
-  if (!awaited_keys_.empty() && evaluator().would_pass_blocked_clients(awaited_keys_))
+  if (!awaited_keys_.empty() && would_pass_blocked_clients(evaluator().commands(), awaited_keys_))
     return end_and_notify_owner(End::kTooLarge);
   if (!evaluator().is_paused() && !try_begin_evaluation()) return lock_and_fetch_missing();
   evaluator().time_passed(0);

@@ -125,13 +125,10 @@ void TransactionCoordinator::start_batch(TransactionBatch batch) {
     return reads_each_key_alone(*one.command.spec()) || (reads_values && one.command.spec()->name == "GET");
   };
   if (!std::ranges::all_of(batch.members, is_plain_read)) return forward_or_coordinate(std::move(batch));
-  std::vector<OwnedCommand> commands;
-  commands.reserve(batch.members.size());
-  for (const PendingTransaction& member : batch.members) commands.push_back(member.command);
-  reader_.read(std::move(commands), [this, batch = std::move(batch)](std::span<const std::string> replies) mutable {
-    if (replies.empty()) return forward_or_coordinate(std::move(batch));
-    end_batch_of_session(batch.first().target().id);
-    for (size_t i = 0; i < replies.size(); ++i) deliver(batch.members[i], replies[i]);
+  reader_.read(std::move(batch), [this](TransactionBatch read, std::span<const std::string> replies) {
+    if (replies.empty()) return forward_or_coordinate(std::move(read));
+    end_batch_of_session(read.first().target().id);
+    for (size_t i = 0; i < replies.size(); ++i) deliver(read.members[i], replies[i]);
   });
 }
 
@@ -336,7 +333,7 @@ void TransactionCoordinator::return_run(TransactionBatch batch, size_t commands_
   run.reserve(batch.members.size());
   for (PendingTransaction& member : batch.members) run.push_back(std::move(member.command));
   client->take_back_run(std::move(run), commands_max);
-  router_.go_on_with_queued_later(session);
+  loop_.run_later([this, session] { hub_.go_on_with_queued(session); });
 }
 
 // A forwarded request has one receipt, so only its origin can divide it.

@@ -31,12 +31,6 @@ constexpr uint64_t kWorkOfCheck = 16;  // A script does about this many units be
 constexpr size_t kCommandsBetweenClocks = 64;
 bool is_quick(const CommandSpec& spec) { return (spec.flags & kFast) != 0 || spec.name == "SET"; }
 
-bool only_adds_elements(const CommandCall& call) {
-  static constexpr std::array<std::string_view, 4> kNames{"LPUSH", "RPUSH", "ZADD", "ZINCRBY"};
-  if (call.spec->name == "XADD") return call.argv[2] == "*";  // Its options for trimming stand before the id.
-  return std::ranges::find(kNames, call.spec->name) != kNames.end();
-}
-
 // Returns the key that a keyspace notification is about.
 std::string_view key_of_event(const Notice& event) {
   const std::string_view channel = event.name;
@@ -92,31 +86,6 @@ TransactionEvaluator::TransactionEvaluator(std::vector<OwnedCommand> commands, F
 
 // Returns the limit for the effects in one range.
 RowView::Effects TransactionEvaluator::effects_limit_per_range() const { return shared_entry_max(*this); }
-
-std::vector<std::string_view> TransactionEvaluator::named_keys() const {
-  std::vector<std::string_view> keys, argv;
-  for (const OwnedCommand& command : commands_) {
-    const CommandCall call = command.call(argv);
-    for_each_key(*call.spec, call.argv, [&](std::string_view key) { keys.push_back(key); });
-  }
-  return keys;
-}
-
-bool TransactionEvaluator::would_pass_blocked_clients(const KeyNames& awaited_keys) const {
-  std::map<std::string_view, const OwnedCommand*> first_writers;
-  std::vector<std::string_view> argv;
-  bool passes = false;
-  for (const OwnedCommand& command : commands_) {
-    const CommandCall call = command.call(argv);
-    for_each_key(*call.spec, call.argv, [&](std::string_view key) {
-      if (!awaited_keys.contains(key)) return;
-      if ((call.spec->flags & kWrite) != 0) first_writers.try_emplace(key, &command);
-      const auto writer = first_writers.find(key);
-      passes = passes || (writer != first_writers.end() && writer->second != &command && !only_adds_elements(call));
-    });
-  }
-  return passes;
-}
 
 void TransactionEvaluator::add_key_to_fetch(std::string_view key) {
   const std::string_view prefix = rows_.find_or_add_key(key).prefix;

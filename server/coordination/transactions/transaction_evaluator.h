@@ -71,10 +71,7 @@ class TransactionEvaluator final : private RowView, private RemoteKeys {
   ~TransactionEvaluator() override { abort_paused_run(); }
 
   const Facts& facts() const { return facts_; }
-  std::vector<std::string_view> named_keys() const;  // The views are valid as long as this object.
-  // Redis serves the clients that are blocked on a key right after the write that has filled it, and a leader only
-  // after the commit. Returns true if a later command could see or remove what those on `awaited_keys` should have got.
-  bool would_pass_blocked_clients(const KeyNames& awaited_keys) const;
+  std::span<const OwnedCommand> commands() const { return commands_; }
 
   TransactionReadCache& rows() { return rows_; }
   void add_key_to_fetch(std::string_view key);   // Adds a key that is to be locked before the first run.

@@ -372,7 +372,10 @@ TransactionAttempt::Plan TransactionGroups::make_attempt_plan(Group& group, cons
   plan.mode = whole ? LockMode::kWholeRange : writes ? LockMode::kExclusive : LockMode::kShared;
   plan.in_order = group.in_order || whole;
   const TransactionBatch& first = group.batches.front();
-  if (!plan.in_order && !first.has_many_keys() && !group.mixed_on) plan.contested_key = first.contested_key;
+  // A woken client's key is reserved for it. In the queue for the lock, it would stand behind the commands that wait.
+  const bool is_woken = plan.watches && !first.members.front().may_forward;
+  if (!plan.in_order && !first.has_many_keys() && !group.mixed_on && !is_woken)
+    plan.contested_key = first.contested_key;
   if (group.batches.size() > 1 || first.origin) return plan;
   plan.writer = first.first().target().id;
   plan.awaits_all = hub_.listeners.tracking.tracks(plan.writer);

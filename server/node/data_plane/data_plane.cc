@@ -74,14 +74,6 @@ void DataPlane::directory_changed() {
 
 // ---- replicas ----
 
-bool DataPlane::uses_leases() const {
-  constexpr Duration kWeakWritesRemembered = 600 * kSecond;
-  const auto is_weak_keyspace = [this](const auto& keyspace) { return is_weak(node_.gate(keyspace.first).mode); };
-  const Instant weak_write_at = counters_.replica.weak_write_at;
-  return node_.options.failures.lease_reads || std::ranges::any_of(node_.directory.keyspaces(), is_weak_keyspace) ||
-         (weak_write_at != 0 && loop_.now() < weak_write_at + kWeakWritesRemembered);
-}
-
 bool DataPlane::leads_system() const {
   const Replica* replica = system_replica();
   return replica != nullptr && replica->leads();

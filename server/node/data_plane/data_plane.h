@@ -53,8 +53,6 @@ class DataPlane final : public TransportEvents, private RangeStoreHost {
 
   const auto& replicas() const { return range_store_.ranges().all(); }
   Replica* system_replica() const { return range_store_.ranges().find(kSystemRange); }
-  // Whether leaders on this node answer reads without a quorum, or writes before their commit.
-  bool uses_leases() const;
   bool leads_system() const;
   bool can_reach_system_leader() const;        // Whether this node leads the system range, or reaches its leader.
   void send_to_all(const std::string& frame);  // Sends the frame to every reachable peer.

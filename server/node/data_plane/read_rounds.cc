@@ -8,6 +8,7 @@
 #include "base/plant.h"
 #include "server/cluster/state/node_state.h"
 #include "server/ranges/range_store.h"
+#include "server/replica/leadership.h"
 #include "server/replica/replica.h"
 
 namespace cairn::server {
@@ -19,6 +20,10 @@ Duration distance_to(const NodeState& node, NodeId peer) {
   const auto report = node.liveness.find(peer);
   return report != node.liveness.end() ? report->second.distance : 0;
 }
+
+void end_round(Replica& replica, uint64_t round) {
+  if (Leadership* leadership = replica.leadership()) leadership->batches().round_done(round);
+}
 }  // namespace
 
 void ReadRounds::confirm(Replica& leader, uint64_t round) {
@@ -26,7 +31,7 @@ void ReadRounds::confirm(Replica& leader, uint64_t round) {
   Rounds& rounds = ranges_[leader.range()];
   if (rounds.term != leader.core().term()) rounds = {leader.core().term()};
   rounds.wanted = round;
-  if (CAIRN_PLANTED("earlier-witness-confirms-round") && rounds.confirmed != 0) leader.round_done(round);
+  if (CAIRN_PLANTED("earlier-witness-confirms-round") && rounds.confirmed != 0) end_round(leader, round);
 }
 
 // False: all reachable peers together could not confirm the leader.
@@ -86,7 +91,7 @@ void ReadRounds::answer_request(NodeId from, std::string_view frame) {
   reply.answers.reserve(request->questions.size());
   for (const WitnessQuestion& question : request->questions) {
     const Replica* replica = store_.ranges().find(question.range);
-    const bool agrees = replica != nullptr && replica->witnessed_term() == question.term;
+    const bool agrees = replica != nullptr && witnessed_term(*replica) == question.term;
     reply.answers.push_back({question, agrees ? replica->id() : ReplicaId{}});
   }
   sender_.send(from, reply.encode());
@@ -114,7 +119,7 @@ void ReadRounds::count_answer(const WitnessQuestion& question, const consensus::
     rounds->witnesses.push_back(witness);
   }
   const uint64_t confirmed = leader.core().confirmed_round(rounds->witnesses);
-  if (confirmed > rounds->confirmed) leader.round_done(rounds->confirmed = confirmed);
+  if (confirmed > rounds->confirmed) end_round(leader, rounds->confirmed = confirmed);
   if (confirmed < question.round && !is_still_asked(question)) leave_to_core(question);
 }
 

@@ -28,7 +28,7 @@ class ReadRounds : DataPlanePart {
   // The constructor only keeps the reference, so the store may be made later.
   ReadRounds(const DataPlanePart& part, RangeStore& store) : DataPlanePart(part), store_(store) {}
 
-  // Replica::round_done() follows, unless the leadership ends first.
+  // ProposalBatcher::round_done() follows, unless the leadership ends first.
   void confirm(Replica& leader, uint64_t round);
   bool has_unsent() const { return has_unsent_; }
   void send_requests();

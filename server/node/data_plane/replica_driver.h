@@ -46,7 +46,7 @@ class ReplicaDriver final : DataPlanePart, public ReplicaHost {
   const Loop& loop() const override { return loop_; }
   uint32_t level() const override { return node_.level(); }
   Duration wait_for_leader() const override { return node_.options.wait_for_leader; }
-  Duration wait_for_outcome() const override { return node_.options.wait_for_outcome; }
+  Duration wait_for_outcome() const override { return node_.options.failures.wait_for_outcome; }
   Instant leases_void_until(bool for_reads) const override;
   void confirm_round(Replica& leader, uint64_t round) override { read_rounds_.confirm(leader, round); }
   storage::SharedLog& log() override { return store_.storage().log(); }

@@ -34,7 +34,7 @@ bool has_sentinel_listeners(const SessionHub& hub) {
   const Subscriptions& subscriptions = hub.listeners.subscriptions();
   const auto is_heard = [&](std::string_view name) { return subscriptions.names(Topic::kChannel).contains(name); };
   return is_heard("+switch-master") || is_heard("+sdown") || is_heard("-sdown") ||
-         ((should_notify_pattern_subscribers(hub) || hub.has_sentinel_port) &&
+         ((should_notify_pattern_subscribers(hub) || hub.listeners.has_sentinel_port) &&
           !subscriptions.names(Topic::kPattern).empty());
 }
 

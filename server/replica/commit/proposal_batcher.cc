@@ -27,6 +27,14 @@ uint64_t writer_session_id(const CommandCall& call) {
   return attempt ? full_session_id(attempt->ticket.client.node, attempt->ticket.client.session) : call.target.writer();
 }
 
+// No other leader can run the write again, and a later read of its one key waits for the pending row anyway. Other
+// reads of the connection need not wait here, because their replies leave behind that of the write.
+bool is_final_string_write(const ReplicaState& replica, const CommandCall& call) {
+  const consensus::Configuration& members = replica.core().configuration();
+  return members.voters.size() == 1 && !members.joint() && call.target.kind == ReplyTarget::Kind::kSession &&
+         call.spec->last_key == 1 && call.spec->group == "string";
+}
+
 [[gnu::noinline]] void trace_next_entry(const ReplicaState& replica, TraceId trace) {
   replica.traces.entries().trace_next_proposal(trace, replica.range, replica.leaderships, replica.convergent());
 }
@@ -84,7 +92,7 @@ void ProposalBatcher::park_write(const CommandCall& call, RespWriter& reply, siz
   gate_.hold_write_reply(call, text, order);
   if (call.target.consistency == Consistency::kOne && !replica_.convergent()) [[unlikely]]
     replica_.metrics.weak_write_at = replica_.loop.now();
-  if (call.target.session() != 0 && !CAIRN_PLANTED("read-passes-write"))
+  if (call.target.session() != 0 && !is_final_string_write(replica_, call) && !CAIRN_PLANTED("read-passes-write"))
     reads_wait_for_[{call.target.node.value, call.target.session()}] = evaluator_.pending().batch_number();
   if (call.target.trace != 0) [[unlikely]]
     trace_next_entry(replica_, call.target.trace);

@@ -122,7 +122,8 @@ class ReplicaHost {
   // A leader's lease counts only if it lasts beyond the returned time. That excludes promises from before a jump of the
   // clock. If reads may not use leases, only the sole voter of a range has a lease that is long enough for them.
   virtual Instant leases_void_until(bool for_reads) const = 0;
-  // Has a quorum confirm that the replica still leads. Replica::round_done() follows, unless the leadership ends.
+  // Has a quorum confirm that the replica still leads. ProposalBatcher::round_done() follows, unless the leadership
+  // ends.
   virtual void confirm_round(Replica& leader, uint64_t round) = 0;
   virtual storage::SharedLog& log() = 0;
   virtual const consensus::LivenessView& liveness() const = 0;

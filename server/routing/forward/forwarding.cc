@@ -101,11 +101,13 @@ std::string sent_back_reply(const CommandCall& call) {
   return reply;
 }
 
-Forwarding::Forwarding(const Loop& loop, ForwardingHost& host, Relay& relay, const Duration& wait_for_leader)
+Forwarding::Forwarding(const Loop& loop, ForwardingHost& host, Relay& relay, const Duration& wait_for_leader,
+                       const Duration* wait_for_outcome)
     : loop_(loop),
       host_(host),
       relay_(relay),
       wait_for_leader_(wait_for_leader),
+      wait_for_outcome_(wait_for_outcome),
       connections_(loop, host, metrics_, wait_for_leader,
                    [this](uint64_t session, RangeId range) {
                      return busy(session, range) || host_.reads_beside(session, range);
@@ -463,7 +465,7 @@ void Forwarding::inquire(Stream& stream, Item& item, const InDoubtWrite& doubt, 
 // The time counts from the first doubt, so leaders that keep failing cannot hold a command for ever.
 void Forwarding::begin_wait_for_outcome(Item& item) const {
   if (item.outcome_due == 0 && decides_reply_to_client(item.command))
-    item.outcome_due = loop_.now() + host_.wait_for_outcome();
+    item.outcome_due = loop_.now() + (wait_for_outcome_ != nullptr ? *wait_for_outcome_ : 0);
 }
 
 bool Forwarding::awaits_outcome(uint64_t session, const Item& item) const {

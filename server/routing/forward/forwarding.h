@@ -56,7 +56,8 @@ std::string sent_back_reply(const CommandCall& call);
 // Thread safety: on the range loop.
 class Forwarding {
  public:
-  Forwarding(const Loop& loop, ForwardingHost& host, Relay& relay, const Duration& wait_for_leader);
+  Forwarding(const Loop& loop, ForwardingHost& host, Relay& relay, const Duration& wait_for_leader,
+             const Duration* wait_for_outcome = nullptr);
   // Before the first command. Requests of two lives of a node have different numbers: a late answer to the former one
   // is for nobody.
   void begin_life(Incarnation incarnation) { floor_ = next_request_ = (incarnation.value << kRequestBits) + 1; }
@@ -156,7 +157,8 @@ class Forwarding {
   const Loop& loop_;
   ForwardingHost& host_;
   Relay& relay_;
-  const Duration& wait_for_leader_;  // an option that may change
+  const Duration& wait_for_leader_;         // an option that may change
+  const Duration* const wait_for_outcome_;  // The same. Null: a write in doubt waits no longer than others.
   Instant pump_at_ = kNever;
   Instant last_leader_search_ = 0;
   Streams streams_;

@@ -68,7 +68,6 @@ class ForwardingHost {
   // None: the range keeps no receipts, so nobody can be asked about its writes.
   virtual std::optional<KnownLog> known_log(RangeId /*range*/) { return std::nullopt; }
   virtual void inquire(InDoubtQuery inquiry) = 0;
-  virtual Duration wait_for_outcome() const { return 0; }  // The setting cluster.wait_for_outcome.
   // Brings a command that waited for its range to where it runs; `deadline` goes with it. False: its range is still
   // unknown. May deliver replies before it returns.
   virtual bool resume(const CommandCall& call, Instant deadline) = 0;

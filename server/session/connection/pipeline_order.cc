@@ -41,7 +41,7 @@ bool is_same_lane(const Lane& one, const Lane& other) {
   // A command that was to run in the only range of its keyspace may have waited here while that range has split.
   const KeyPlace place = way.place;
   if (place.slot == kAcrossRanges || (place.needs_all_keys && !sink_.has_sole_range(place.keyspace))) return {};
-  const Lane lane = sink_.lane_of(place, key);
+  const Lane lane = lanes_.lane_of(place, key);
   return way.is_part && lane.kind == Lane::Kind::kRange ? Lane() : lane;
 }
 
@@ -59,7 +59,7 @@ Lane PipelineOrder::lane_of(const OwnedCommand& command) const {
 // Commands of local ranges keep their order only because each is evaluated before the next one starts.
 [[gnu::always_inline]] inline bool PipelineOrder::may_follow(const Lane& next) {
   const Lane& lane = current_lane();
-  return is_same_lane(lane, next) && (lane.range == next.range || !sink_.has_waiting_command(client_.id, lane.range) ||
+  return is_same_lane(lane, next) && (lane.range == next.range || !lanes_.has_waiting_command(client_.id, lane.range) ||
                                       CAIRN_PLANTED("local-ranges-pass-waiting-command"));
 }
 
@@ -105,7 +105,7 @@ size_t PipelineOrder::length_of_next_run() {
   // After a run was halved, the next ones grow again, so that one obstacle does not slow the whole pipeline. After an
   // error they do not, because each of them might wait for the same timeout.
   if (shortened_to_ > 1) shortened_to_ = std::min(2 * shortened_to_, kRunCommandsMax);
-  const bool tracks_uses = sink_.tracks_key_uses(first.place().keyspace);
+  const bool tracks_uses = lanes_.tracks_key_uses(first.place().keyspace);
   size_t length = 0, lanes = 0, weight = 0, bytes = 0;
   Lane last;
   for (const OwnedCommand& command : queue_) {
@@ -116,7 +116,7 @@ size_t PipelineOrder::length_of_next_run() {
     const Lane lane = lane_of(command);
     if (lane.kind != Lane::Kind::kRange) break;
     if (!is_same_lane(last, lane)) {
-      if (!sink_.has_leader(lane.range)) break;
+      if (!lanes_.has_leader(lane.range)) break;
       ++lanes;
     }
     last = lane;

@@ -38,7 +38,7 @@ class PipelineOrder {
 
   PipelineOrder(const ClientState& client, CommandSink& sink, const InputBuffer& input, const ReplyQueue& replies,
                 const KeyLocator& places)
-      : client_(client), sink_(sink), input_(input), replies_(replies), places_(places) {}
+      : client_(client), sink_(sink), lanes_(sink.lanes()), input_(input), replies_(replies), places_(places) {}
 
   // The command that is handled next takes this many bytes at the front of the input.
   void note_command_bytes(size_t bytes) { has_more_input_ = input_.size() > bytes; }
@@ -110,7 +110,8 @@ class PipelineOrder {
   void insert(OwnedCommand command);
 
   const ClientState& client_;
-  CommandSink& sink_;
+  const CommandSink& sink_;
+  Lanes& lanes_;
   const InputBuffer& input_;
   const ReplyQueue& replies_;
   const KeyLocator& places_;

@@ -18,6 +18,7 @@ def counts(workspace):
     cluster = Cluster(workspace.path, 3, {"cluster.replication_factor": 1}).start()
     with cluster.nodes[0].client_connection() as writer:
         writer.pipeline([("SET", "key:%d" % i, i) for i in range(300)] + [("SELECT", 3), ("SET", "session", 1, "EX", 1000)])
+        expect(writer.pipeline([("SELECT", 0), ("DBSIZE",)])[1] == 300, "the number of keys")  # Unlike INFO, it waits for all ranges.
     for node in cluster.nodes:
         with node.client_connection() as client:
             expect(key_counts(client) == {0: (300, 0), 3: (1, 1)}, "node %d counts %s" % (node.number, key_counts(client)))

@@ -24,7 +24,7 @@ LAYOUTS: dict[str, tuple[dict[str, object], int]] = {
 }
 MIXED = Load("SET and GET", f"SET key:{R} {VALUE} ; GET key:{R}")
 ROWS = ((loads.SET, 16), (loads.GET, 16), (MIXED, 8), (loads.GET, 1))  # A request of MIXED has two commands.
-ADAPTING_SECONDS = 12
+ADAPTING_SECONDS = 30  # This is longer than cluster.follow_clients_time.
 
 
 def piped(target: RedisTarget, commands: bytes, count: int) -> Figures:

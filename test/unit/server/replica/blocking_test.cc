@@ -47,7 +47,7 @@ TEST_CASE_METHOD(BlockedClient, "a blocked client whose node is cut off takes no
   h.run_for(3 * kSecond);
   ask(pusher, {"RPUSH", "q", "a"});
   CHECK(ask(pusher, {"LLEN", "q"}) == ":1\r\n");
-  h.run_for(follower.options.wait_for_outcome + 30 * kSecond);
+  h.run_for(follower.options.failures.wait_for_outcome + 30 * kSecond);
   CHECK(take(waiter).starts_with("-INDETERMINATE"));
 }
 

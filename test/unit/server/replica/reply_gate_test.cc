@@ -66,7 +66,8 @@ TEST_CASE_METHOD(GatedRange, "a semi-synchronous write is not acknowledged befor
   test::HarnessNode& alone = leader();
   Session& session = client_of_keyspace(alone);
   cut_off(alone);
-  CHECK_THAT(ask(session, {"SET", "k", "v"}, 2 * alone.options.wait_for_outcome), Catch::StartsWith("-INDETERMINATE"));
+  CHECK_THAT(ask(session, {"SET", "k", "v"}, 2 * alone.options.failures.wait_for_outcome),
+             Catch::StartsWith("-INDETERMINATE"));
 }
 
 TEST_CASE_METHOD(GatedRange, "a read does not show a write that is lost with its leader", "[uncommitted-read]") {

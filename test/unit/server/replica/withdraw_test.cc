@@ -84,7 +84,7 @@ TEST_CASE("when followers accept no entries, every command still gets a reply in
   TestCluster c([](size_t i, NodeOptions& options) {
     options.ranges = 1;
     options.log.first_segment_bytes = 32 << 20;
-    options.wait_for_outcome = 0;
+    options.failures.wait_for_outcome = 0;
     if (i != 0) little_memory(options);
   });
   HarnessNode& leader = c.leader_of("{f}");

@@ -108,14 +108,14 @@ TEST_CASE_METHOD(Listening, "a PUBLISH that was delivered but lost its reply get
   REQUIRE(take(listener) == message("once"));
   cut_off(near);
   if (GENERATE(false, true)) publisher.on_client_end(/*gave_up=*/false);
-  CHECK_THAT(receive(publisher, 2 * near.options.wait_for_outcome), Catch::StartsWith("-INDETERMINATE"));
+  CHECK_THAT(receive(publisher, 2 * near.options.failures.wait_for_outcome), Catch::StartsWith("-INDETERMINATE"));
 }
 
 TEST_CASE_METHOD(Listening, "the message of a script leaves with its commit, or never") {
   Session &listener = subscriber(home), &writer = client(home);
   cut_off(home);
   CHECK(ask(writer, {"EVAL", "redis.call('SET', KEYS[1], 1) redis.call('PUBLISH', 'c', 'x')", "1", ""},
-            2 * home.options.wait_for_outcome)
+            2 * home.options.failures.wait_for_outcome)
             .starts_with("-INDETERMINATE"));
   h.cut.clear();
   h.run_for(5 * kSecond);

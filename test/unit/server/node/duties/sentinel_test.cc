@@ -257,7 +257,7 @@ TEST_CASE("a wildcard is never named as the address of a node", "[sentinel]") {
 TEST_CASE("on its Sentinel port a node is a sentinel and nothing else", "[sentinel]") {
   Sentinels c;
   CommandRouter& router = c.nodes[0]->node->data_plane().router();
-  router.hub().has_sentinel_port = true;
+  router.hub().listeners.has_sentinel_port = true;
   SessionOptions options;
   options.local_address = "0.0.0.0:26379";
   options.sentinel_port = true;

@@ -111,7 +111,7 @@ TEST_CASE_METHOD(LostLeader, "without a majority, a write gets INDETERMINATE in 
   send(session, {{"INCR", "k"}});
   cut_off(second);
   cut_off(third);
-  CHECK(replies(session, 1, first.options.wait_for_outcome)[0].empty());
+  CHECK(replies(session, 1, first.options.failures.wait_for_outcome)[0].empty());
   CHECK_THAT(replies(session, 1, 2 * first.options.wait_for_leader)[0], Catch::StartsWith("-INDETERMINATE"));
 }
 

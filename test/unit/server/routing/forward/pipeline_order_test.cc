@@ -21,7 +21,7 @@ TEST_CASE_METHOD(test::QuietRange, "a pipeline keeps its order when the leader i
   h.events_a_turn = 100;
   REQUIRE(h.run_until([&] { return replica(first).core().last_index() > before; }));
   cut_off(first);
-  const Words got = replies(session, 4, 2 * first.options.wait_for_outcome);
+  const Words got = replies(session, 4, 2 * first.options.failures.wait_for_outcome);
   CAPTURE(forwarded, between, got);
   CHECK_THAT(got[0], Catch::StartsWith(forwarded ? "+OK" : "-INDETERMINATE"));  // the leader stays cut off
   CHECK_FALSE(got[2].empty());
