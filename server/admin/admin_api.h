@@ -140,6 +140,7 @@ bool is_dry_run(const RouteCall& call);
 // What the kernel says. It may take its time: not on the range loop.
 struct HostFacts {
   ProcessFacts process;
+  uint64_t open_files = 0;
   AllocatorFacts allocator;
   uint64_t disk_free_bytes = 0, disk_size_bytes = 0;
 };

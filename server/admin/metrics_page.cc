@@ -573,7 +573,7 @@ void add_host(MetricsText& page, const HostFacts& host) {
   page.gauge("cairn_process_resident_memory_bytes", "Resident memory.", number(host.process.rss_bytes));
   page.counter("cairn_process_cpu_seconds_total", "CPU time used.",
                host.process.cpu_user_s + host.process.cpu_system_s);
-  page.gauge("cairn_process_open_fds", "Open file descriptors.", number(host.process.open_files));
+  page.gauge("cairn_process_open_fds", "Open file descriptors.", number(host.open_files));
 }
 
 void add_tls(MetricsText& page, const NodeTls& tls) {
@@ -600,6 +600,7 @@ void add_tls(MetricsText& page, const NodeTls& tls) {
 HostFacts host_facts(const std::string& data_dir) {
   HostFacts facts;
   facts.process = process_facts();
+  facts.open_files = count_open_files();
   facts.allocator = allocator_facts();
   std::error_code error;
   const auto space = std::filesystem::space(data_dir, error);

@@ -25,11 +25,16 @@ ProcessFacts process_facts() {
   getrusage(RUSAGE_SELF, &usage);
   facts.cpu_user_s = static_cast<double>(usage.ru_utime.tv_sec) + static_cast<double>(usage.ru_utime.tv_usec) * 1e-6;
   facts.cpu_system_s = static_cast<double>(usage.ru_stime.tv_sec) + static_cast<double>(usage.ru_stime.tv_usec) * 1e-6;
+  return facts;
+}
+
+uint64_t count_open_files() {
+  uint64_t count = 0;
   if (DIR* dir = opendir("/proc/self/fd")) {
-    while (readdir(dir) != nullptr) ++facts.open_files;
+    while (readdir(dir) != nullptr) ++count;
     closedir(dir);
   }
-  return facts;
+  return count;
 }
 
 void raise_descriptor_limit() {

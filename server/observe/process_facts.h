@@ -8,9 +8,9 @@ namespace cairn::server {
 struct ProcessFacts {
   uint64_t rss_bytes = 0;
   double cpu_user_s = 0, cpu_system_s = 0;
-  uint64_t open_files = 0;
 };
-ProcessFacts process_facts();  // lists every open file
+ProcessFacts process_facts();
+uint64_t count_open_files();  // This takes time for each connection, so INFO must not call it.
 uint64_t resident_bytes();
 
 // How many files and sockets this process may have open. raise: as many as the system lets it.
