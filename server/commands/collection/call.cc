@@ -49,7 +49,9 @@ void Call::wrote_row() {
   } else if (!ctx.rows.across_ranges) {
     refuse("ERR the transaction would write more than 41943040 bytes or 500000 rows; nothing was changed");
   } else if (const size_t held = ctx.rows.held_bytes();
-             held > kHeldBytesMax || kCopiesOnCoordinator * held > MemoryBudget::or_unlimited(ctx.rows.memory).left()) {
+             held > kHeldBytesMax ||
+             (held > MemoryBudget::kSmallBytes &&
+              kCopiesOnCoordinator * held > MemoryBudget::or_unlimited(ctx.rows.memory).left())) {
     refuse(kExceedsCoordinator);  // Whether the rows fit into the entries of their ranges is checked before the commit.
   }
 }

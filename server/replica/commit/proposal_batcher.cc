@@ -92,8 +92,11 @@ void ProposalBatcher::park_write(const CommandCall& call, RespWriter& reply, siz
   gate_.hold_write_reply(call, text, order);
   if (call.target.consistency == Consistency::kOne && !replica_.convergent()) [[unlikely]]
     replica_.metrics.weak_write_at = replica_.loop.now();
-  if (call.target.session() != 0 && !is_final_string_write(replica_, call) && !CAIRN_PLANTED("read-passes-write"))
+  if (is_final_string_write(replica_, call)) {
+    messages_wait_for_ = evaluator_.pending().batch_number();
+  } else if (call.target.session() != 0 && !CAIRN_PLANTED("read-passes-write")) {
     reads_wait_for_[{call.target.node.value, call.target.session()}] = evaluator_.pending().batch_number();
+  }
   if (call.target.trace != 0) [[unlikely]]
     trace_next_entry(replica_, call.target.trace);
   reply.give_back(reply_start);
@@ -144,6 +147,7 @@ ReplyDelivery ProposalBatcher::settle_read(const CommandCall& call, RespWriter& 
   const auto earlier = reads_wait_for_.empty() ? reads_wait_for_.end() : reads_wait_for_.find(connection);
   if (earlier != reads_wait_for_.end()) seen_batch = std::max(seen_batch, earlier->second);
   if (!notices.empty()) {  // Notices are sent under the same conditions as the reply.
+    seen_batch = std::max(seen_batch, messages_wait_for_);
     const HeldNotices& held = append_notices_to_outbox({seen_batch, round, call.target.node, std::move(notices)});
     seen_batch = held.batch;
     round = held.round > gate_.done_round() ? held.round : 0;

@@ -148,6 +148,8 @@ class ProposalBatcher {
   // For each connection (node, session) with a command in the ReplyGate that could see other rows if it ran again, the
   // batch that the latest such command waits for. Later reads of the connection wait for that batch too.
   boost::unordered_flat_map<std::pair<uint64_t, uint64_t>, uint64_t> reads_wait_for_;
+  uint64_t messages_wait_for_ =
+      0;  // The batch of the last write that is not listed there, because no read waits for it.
 };
 
 }  // namespace cairn::server

@@ -56,14 +56,18 @@ Lane PipelineOrder::lane_of(const OwnedCommand& command) const {
   return lane_;
 }
 
-// Commands of local ranges keep their order only because each is evaluated before the next one starts.
-[[gnu::always_inline]] inline bool PipelineOrder::may_follow(const Lane& next) {
+// Commands of local ranges keep their order only because each is evaluated before the next one starts, and because
+// their writes share the log. A message has no log entry, so it would leave before an earlier write is durable.
+[[gnu::always_inline]] inline bool PipelineOrder::may_follow(const CommandSpec& spec, const Lane& next) {
+  const bool only_sends = (spec.flags & (kSendsMessages | kWrite)) == kSendsMessages;
+  if (only_sends && next.is_local && replies_.oldest() < writes_until_) return false;
   const Lane& lane = current_lane();
   return is_same_lane(lane, next) && (lane.range == next.range || !lanes_.has_waiting_command(client_.id, lane.range) ||
                                       CAIRN_PLANTED("local-ranges-pass-waiting-command"));
 }
 
-bool PipelineOrder::try_start_in_lane(const Way& way, std::string_view key, uint64_t sequence) {
+bool PipelineOrder::try_start_in_lane(const CommandSpec& spec, const Way& way, std::string_view key,
+                                      uint64_t sequence) {
   // The Barrier has made a transaction across ranges wait for all commands of another kind.
   const bool is_across = way.place.slot == kAcrossRanges;
   CAIRN_ASSERT(queue_.empty() || !is_across);
@@ -73,8 +77,11 @@ bool PipelineOrder::try_start_in_lane(const Way& way, std::string_view key, uint
     stays_in_lane_ = true;
   // The rest of the pipeline shows whether this command begins a run.
   const bool awaits_rest = has_more_input_ && lane.kind == Lane::Kind::kRange && !stays_in_lane_;
-  const bool starts = is_across || (is_first(sequence) ? !awaits_rest : may_follow(lane));
-  if (starts) set_lane(lane);
+  const bool starts = is_across || (is_first(sequence) ? !awaits_rest : may_follow(spec, lane));
+  if (starts) {
+    set_lane(lane);
+    note_start(spec, sequence);
+  }
   is_streaming_ = false;
   return starts;
 }
@@ -145,11 +152,12 @@ PipelineOrder::Step PipelineOrder::take_step() {
   } else {
     const Lane lane = lane_of(front);
     // A command that was answered at once leaves the next one first, which may then begin a run.
-    if (is_streaming_ ? !may_follow(lane) : !is_oldest) {
+    if (is_streaming_ ? !may_follow(*front.spec(), lane) : !is_oldest) {
       is_streaming_ = false;
       return step;
     }
     set_lane(lane);
+    note_start(*front.spec(), front.target().sequence);
     is_streaming_ = true;
     if (is_oldest) moved_until_ = 0;
   }

@@ -49,9 +49,10 @@ class PipelineOrder {
     if (queue_.empty() && where.sequence == replies_.oldest() && (stays_in_lane_ || !has_more_input_) &&
         !is_ordered(place.keyspace)) {
       unresolved_ = way;
+      note_start(spec, where.sequence);
       return true;
     }
-    return try_start_in_lane(way, is_ordered(place.keyspace) ? first_key(spec, argv) : "", where.sequence);
+    return try_start_in_lane(spec, way, is_ordered(place.keyspace) ? first_key(spec, argv) : "", where.sequence);
   }
   void enqueue(const CommandCall& call) { queue_.emplace_back(call); }  // take_step() returns it later.
   // No command starts beside those that are under way. Call this for a command that may use any key.
@@ -91,10 +92,13 @@ class PipelineOrder {
     bool follows_map = false, is_part = false;
   };
 
-  bool try_start_in_lane(const Way& way, std::string_view key, uint64_t sequence);
+  bool try_start_in_lane(const CommandSpec& spec, const Way& way, std::string_view key, uint64_t sequence);
   void set_lane(const Lane& lane) {
     lane_ = lane;
     unresolved_.reset();
+  }
+  void note_start(const CommandSpec& spec, uint64_t sequence) {
+    if ((spec.flags & kWrite) != 0) writes_until_ = sequence + 1;
   }
   const Lane& current_lane();
   uint64_t next_sequence() const { return replies_.oldest() + replies_.size(); }
@@ -103,7 +107,7 @@ class PipelineOrder {
   bool is_first(const OwnedCommand& command) const { return is_first(command.target().sequence); }
   Lane lane_of(const Way& way, std::string_view key) const;
   Lane lane_of(const OwnedCommand& command) const;
-  bool may_follow(const Lane& next);
+  bool may_follow(const CommandSpec& spec, const Lane& next);
   void refuse_behind_failure(uint64_t next, std::string_view error);
   bool can_join_run(const OwnedCommand& command) const;
   size_t length_of_next_run();
@@ -123,7 +127,8 @@ class PipelineOrder {
   // The last pipeline had one range, so the next one starts without waiting for its other commands to be parsed.
   bool stays_in_lane_ = false;
   bool client_gave_up_ = false;
-  uint64_t moved_until_ = 0;  // Commands below this sequence were sent in a lane whose range has changed since.
+  uint64_t writes_until_ = 0;  // The sequence behind that of the last write that has started.
+  uint64_t moved_until_ = 0;   // Commands below this sequence were sent in a lane whose range has changed since.
   // Runs that begin below the sequence `shortened_until_` have at most `shortened_to_` commands.
   uint64_t shortened_until_ = 0;
   size_t shortened_to_ = 0;

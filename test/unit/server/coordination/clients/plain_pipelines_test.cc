@@ -187,6 +187,18 @@ TEST_CASE_METHOD(SpreadKeys, "a message is published only after the writes befor
   CHECK_THAT(receive(subscriber), Catch::Contains("counted"));
 }
 
+TEST_CASE("a single node publishes a message only when the writes before it are durable") {
+  SpreadKeys cluster(1);
+  Session &subscriber = cluster.client(*cluster.nodes[0]), &publisher = cluster.client(*cluster.nodes[0]);
+  REQUIRE_THAT(cluster.ask(subscriber, {"SUBSCRIBE", "news"}), Catch::Contains("subscribe"));
+  const std::string key = GENERATE("a", "b");  // Messages are ordered in the range of `b`.
+  const SpreadKeys::Words write =
+      GENERATE_COPY(SpreadKeys::Words{"SET", key, "1"}, SpreadKeys::Words{"SADD", key, "1"});
+  cluster.fill_disk(*cluster.nodes[0]);
+  SpreadKeys::send(publisher, {write, {"PUBLISH", "news", "written"}});
+  CHECK(cluster.receive(subscriber, kSecond / 2).empty());
+}
+
 TEST_CASE("after a split, a command that has not run waits for the earlier ones", "[split-reorders-pipeline]") {
   test::SessionHarness h;
   h.sink.late = true;
