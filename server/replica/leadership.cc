@@ -88,7 +88,7 @@ Leadership::Leadership(ReplicaState& replica, LogApplier& applier, const AckGate
 // them.
 bool Leadership::may_hold_messages() {
   return replica_.audience->writes_send_messages() && sends_messages(replica_) &&
-         (batches().pending_bytes() != 0 || gate_.rounds() != 0);
+         (batches().pending_bytes() != 0 || batches().holds_notices());
 }
 
 bool Leadership::may_propose() const {

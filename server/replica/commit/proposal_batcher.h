@@ -75,6 +75,7 @@ class ProposalBatcher {
   // The tablet has the entry up to byte `payload_offset` of its payload. SIZE_MAX: it has the whole entry.
   void record_apply_progress(LogIndex index, size_t payload_offset);
   void round_done(uint64_t round);
+  bool holds_notices() const { return !outbox_.empty(); }  // They wait for a commit or a read round.
   uint64_t unbegun_round() const { return round_ > closed_round_ ? round_ : 0; }  // 0: no read has opened one.
   // Runs the task once a quorum has confirmed that this node still leads now. Requires: begin_turn() was called.
   void after_round(Task task) { after_round_.emplace_back(open_round(), std::move(task)); }
