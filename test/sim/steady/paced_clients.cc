@@ -23,6 +23,8 @@ PacedClients::Client PacedClients::connect(size_t node, uint32_t keyspace_number
   using Port = Connection::Port;
   Client client{std::make_unique<Connection>(cluster_, *cluster_.machines()[node],
                                              shape_.weights.empty() ? Port::kCluster : Port::kPlain)};
+  // One connection stands for many clients, whose commands form no pipeline.
+  client.connection->require({"CAIRN.CONSISTENCY", "ORDER", "KEY"});
   if (keyspace_number != 0) client.connection->require({"SELECT", std::to_string(keyspace_number)});
   return client;
 }

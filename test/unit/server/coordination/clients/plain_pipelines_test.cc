@@ -3,6 +3,7 @@
 
 #include "test/support/quiet_range.h"
 #include "test/support/session_harness.h"
+#include "test/support/slow_writer.h"
 
 namespace cairn::server {
 namespace {
@@ -188,15 +189,23 @@ TEST_CASE_METHOD(SpreadKeys, "a message is published only after the writes befor
 }
 
 TEST_CASE("a single node publishes a message only when the writes before it are durable") {
-  SpreadKeys cluster(1);
-  Session &subscriber = cluster.client(*cluster.nodes[0]), &publisher = cluster.client(*cluster.nodes[0]);
-  REQUIRE_THAT(cluster.ask(subscriber, {"SUBSCRIBE", "news"}), Catch::Contains("subscribe"));
-  const std::string key = GENERATE("a", "b");  // Messages are ordered in the range of `b`.
-  const SpreadKeys::Words write =
-      GENERATE_COPY(SpreadKeys::Words{"SET", key, "1"}, SpreadKeys::Words{"SADD", key, "1"});
-  cluster.fill_disk(*cluster.nodes[0]);
-  SpreadKeys::send(publisher, {write, {"PUBLISH", "news", "written"}});
+  test::TestCluster cluster({.nodes = 0, .founders = 1});
+  test::SlowWriter disk(cluster.h.machine.loop);
+  test::HarnessNode& node = cluster.add_node([&](NodeOptions& options) {
+    options.ranges = 4;
+    cluster.h.writers[options.data_dir] = &disk;
+  });
+  cluster.wait_until_ready();
+  Session &subscriber = cluster.client(node), &publisher = cluster.client(node);
+  CHECK(cluster.ask(publisher, {"MSET", "a", "0", "b", "0"}) == "+OK\r\n");
+  CHECK_THAT(cluster.ask(subscriber, {"SUBSCRIBE", "news"}), Catch::Contains("subscribe"));
+  const std::string key = GENERATE("{a}job", "{b}job");  // Messages are ordered in the range of `b`.
+  disk.hangs = true;
+  SpreadKeys::send(publisher, {{GENERATE("SET", "SADD"), key, "1"}, {"PUBLISH", "news", "written"}});
   CHECK(cluster.receive(subscriber, kSecond / 2).empty());
+  disk.hangs = false;
+  CHECK_THAT(cluster.receive(subscriber), Catch::Contains("written"));
+  cluster.stop_all();
 }
 
 TEST_CASE("after a split, a command that has not run waits for the earlier ones", "[split-reorders-pipeline]") {

@@ -2,32 +2,13 @@
 #include <catch2/catch.hpp>
 
 #include "server/node/data_plane/timed_log_writer.h"
+#include "test/support/slow_writer.h"
 #include "test/support/test_cluster.h"
 
 using namespace cairn;
 using namespace cairn::server;
 
 namespace {
-
-// A write ends after `takes`, but not while the disk hangs.
-class SlowWriter final : public storage::DurableWriter {
- public:
-  explicit SlowWriter(Executor& loop) : loop_(loop) {}
-  void write(storage::File& file, uint64_t offset, std::string_view data, Done done) override {
-    end_after(takes, {&file, offset, data, std::move(done)});
-  }
-  Duration takes = 0;
-  bool hangs = false;
-
- private:
-  void end_after(Duration time, Job job) {
-    loop_.run_after(time, [this, job = std::move(job)]() mutable {
-      if (hangs) return end_after(10 * kMillisecond, std::move(job));
-      job.done(job.file->write_durable(job.offset, job.data));
-    });
-  }
-  Executor& loop_;
-};
 
 // A range loop that gets to none of its tasks while it spins.
 class SpinningLoop final : public Executor {
@@ -55,7 +36,7 @@ class SpinningLoop final : public Executor {
 // Three nodes. A client of the first writes to all ranges.
 struct ClusterWithSlowDisks : test::TestCluster {
   ClusterWithSlowDisks() : TestCluster({.nodes = 0, .founders = 3}) {
-    for (SlowWriter& disk : disks) {
+    for (test::SlowWriter& disk : disks) {
       add_node([&](const NodeOptions& options) {
         h.writers[options.data_dir] = &disk;
         if (&disk == &disks.back()) h.loops[options.data_dir] = &last_loop;
@@ -108,7 +89,8 @@ struct ClusterWithSlowDisks : test::TestCluster {
   }
 
   static constexpr Duration kPause = 40 * kMillisecond;
-  std::array<SlowWriter, 3> disks{SlowWriter(h.machine.loop), SlowWriter(h.machine.loop), SlowWriter(h.machine.loop)};
+  std::array<test::SlowWriter, 3> disks{test::SlowWriter(h.machine.loop), test::SlowWriter(h.machine.loop),
+                                        test::SlowWriter(h.machine.loop)};
   SpinningLoop last_loop{h.machine.loop};
   size_t written = 0;
 };
@@ -148,16 +130,16 @@ TEST_CASE("a node whose disk stutters leads nothing between the stalls either") 
 TEST_CASE("no leader changes while all disks are slow, or after all have hung") {
   ClusterWithSlowDisks c;
   const uint64_t terms = c.terms();
-  for (SlowWriter& disk : c.disks) disk.takes = 120 * kMillisecond;
+  for (test::SlowWriter& disk : c.disks) disk.takes = 120 * kMillisecond;
   c.disks[2].takes = 300 * kMillisecond;
   // The log of the slowest node is never idle. Its own ranges must get their writes in all the same.
   const size_t acknowledged = c.write_for(10 * kSecond);
   CHECK(c.written - acknowledged <=
         600 * kMillisecond / ClusterWithSlowDisks::kPause);  // That is two of its log writes.
   CHECK(c.status().empty());
-  for (SlowWriter& disk : c.disks) disk.hangs = true;
+  for (test::SlowWriter& disk : c.disks) disk.hangs = true;
   c.write_for(8 * kSecond);
-  for (SlowWriter& disk : c.disks) disk.hangs = false;
+  for (test::SlowWriter& disk : c.disks) disk.hangs = false;
   c.write_for(3 * kSecond);
   CHECK(c.terms() == terms);
 }
