@@ -1,8 +1,12 @@
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 4.4)
 file(STRINGS base/version.h version_line REGEX " kVersion = ")
 string(REGEX MATCH "[0-9]+\\.[0-9]+\\.[0-9]+" version "${version_line}")
 project(cairn VERSION ${version} LANGUAGES CXX)
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS base/version.h)
+if(NOT CMAKE_CXX_COMPILER_ID STREQUAL "Clang" AND CMAKE_CXX_COMPILER_VERSION VERSION_LESS 16)  # Clang builds the fuzz targets.
+  message(FATAL_ERROR "Cairn needs GCC 16 or later, and ${CMAKE_CXX_COMPILER} is version ${CMAKE_CXX_COMPILER_VERSION}. Name "
+    "another compiler in CXX, and delete ${CMAKE_BINARY_DIR}. docs/operating/installing.md also has ways that need no compiler.")
+endif()
 
 if(NOT CMAKE_BUILD_TYPE AND NOT CMAKE_CONFIGURATION_TYPES)
   set(CMAKE_BUILD_TYPE Release CACHE STRING "Release, Debug, RelWithDebInfo or MinSizeRel" FORCE)
@@ -15,7 +19,7 @@ set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
 set(CMAKE_RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
 set(CMAKE_POSITION_INDEPENDENT_CODE ON)
 
-option(CAIRN_FUZZ "Build the libFuzzer targets (needs clang 19)" OFF)
+option(CAIRN_FUZZ "Build the libFuzzer targets (needs clang 22)" OFF)
 option(CAIRN_UNITY "Compile several files of a folder at once" ON)
 set(CAIRN_PROFILE "" CACHE STRING "The step of the preset tuned: generate or use")
 option(CAIRN_SANITIZE "Sanitizers: '', 'address' (with undefined) or 'thread'" "")

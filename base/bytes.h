@@ -8,11 +8,10 @@
 
 namespace cairn {
 
-// A string of so many bytes, which nothing was written to yet. Hands its own count back: GCC 12 tells the operation of
-// resize_and_overwrite() the capacity instead, so that a string of 16 bytes would have 30.
+// A string of so many bytes, which nothing was written to yet.
 inline std::string unfilled_string(size_t bytes) {
   std::string out;
-  out.resize_and_overwrite(bytes, [bytes](char*, size_t) { return bytes; });
+  out.resize_and_overwrite(bytes, [](char*, size_t size) { return size; });
   return out;
 }
 

@@ -25,9 +25,11 @@ install(FILES deploy/package/copyright DESTINATION share/doc/cairn)
 # the common licences. deploy/package/copyright has the libraries that consist of headers.
 if(CAIRN_PORTABLE)
   set(place DESTINATION share/doc/cairn/licenses COMPONENT licenses)
-  foreach(package ${CAIRN_STATIC_PACKAGES} libstdc++-12-dev)
+  foreach(package ${CAIRN_STATIC_PACKAGES})
     install(FILES /usr/share/doc/${package}/copyright RENAME ${package}.txt ${place})
   endforeach()
+  # The compiler is not Debian's, but its library has the same licence.
+  install(FILES /usr/share/doc/gcc-12-base/copyright RENAME libstdc++.txt ${place})
   foreach(license Apache-2.0 GPL-2 GPL-3 LGPL-2.1)
     install(FILES /usr/share/common-licenses/${license} RENAME ${license}.txt ${place})
   endforeach()

@@ -20,8 +20,8 @@ target_compile_options(cairn_flags INTERFACE -ffp-contract=off -fsigned-char)
 if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
   target_compile_options(cairn_flags INTERFACE -fno-semantic-interposition)  # else -fPIC forbids most inlining
   target_compile_options(cairn_flags INTERFACE --param=ggc-min-heapsize=1048576)  # GCC collects no garbage below 1 GiB
-  # GCC 12 raises these falsely in std::string, now here and now there, as the files of a unit change.
-  target_compile_options(cairn_flags INTERFACE -Wno-restrict -Wno-array-bounds -Wno-stringop-overread -Wno-stringop-overflow)
+  # GCC raises these falsely in std::string and std::vector, now here and now there, as the files of a unit change.
+  target_compile_options(cairn_flags INTERFACE -Wno-array-bounds -Wno-stringop-overread -Wno-stringop-overflow)
   target_compile_options(cairn_flags INTERFACE -Wno-subobject-linkage)  # takes the files of a unity build for headers
 else()
   target_compile_options(cairn_flags INTERFACE -Wno-deprecated-declarations)  # GCC's own library, seen by clang
@@ -78,7 +78,7 @@ function(cairn_cold target)
   endif()
 endfunction()
 
-# The compiler reads the standard headers and fmt once for all targets. GCC 14 rejects headers that were precompiled with
+# The compiler reads the standard headers and fmt once for all targets. GCC rejects headers that were precompiled with
 # -O2 in a file with less optimization, so the cold targets have their own.
 if(CAIRN_UNITY)
   file(CONFIGURE OUTPUT ${CMAKE_BINARY_DIR}/common_headers.cc CONTENT "")

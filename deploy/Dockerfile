@@ -2,12 +2,18 @@
 #   docker build -f deploy/Dockerfile -t cairn .
 # With --build-arg PACKAGE=build/package/cairn_VERSION_amd64.deb it takes cairnd from that package, and compiles nothing.
 # With --build-arg TUNED=1 it compiles twice, the second time with the profile of a training run, as scripts/package does.
-FROM debian:12-slim AS build
 ARG PACKAGE=
+# Both are Debian 12. Its compiler is too old, so a build from the source takes GCC and CMake from conda-forge.
+ARG BASE=${PACKAGE:+debian:12-slim}
+FROM ${BASE:-mambaorg/micromamba:2-debian12-slim} AS build
+ARG PACKAGE
+USER root
 WORKDIR /src
 # What building needs changes seldom: a layer of its own.
 COPY scripts/lib.sh scripts/build_progress.sh scripts/
 RUN [ -n "$PACKAGE" ] || bash -c 'source scripts/lib.sh && install_packages "${BUILD_PACKAGES[@]}"'
+RUN [ -n "$PACKAGE" ] || { micromamba create -y -p /opt/gcc -c conda-forge gxx=16 && micromamba create -y -p /opt/cmake -c conda-forge cmake=4.4; }
+ENV PATH=$PATH:/opt/cmake/bin CXX="/opt/gcc/bin/g++ --sysroot=/"
 ARG TUNED=
 # After a change to the source or to the manual, which cairnd embeds, ccache has the units that it does not touch.
 COPY . .

@@ -10,8 +10,9 @@ source "$ROOT/scripts/build_progress.sh"
 # shellcheck disable=SC2034  # used by those that source this
 # What compiling and linking cairnd needs. docs/dependencies.md says why each library is here. mold and ccache only save time.
 # A|B stands for the first of these that apt offers: the default Boost of Debian 12 is too old.
+# So are its GCC and CMake: the machine has to have GCC 16 and CMake 4.4.
 BUILD_PACKAGES=(
-  g++ cmake ninja-build mold ccache
+  libc6-dev ninja-build mold ccache
   'libboost1.81-dev|libboost-dev' 'libboost-json1.81-dev|libboost-json-dev' libspdlog-dev libfmt-dev libyaml-cpp-dev nlohmann-json3-dev
   liblz4-dev libzstd-dev libxxhash-dev libssl-dev libcli11-dev libjemalloc-dev liburing-dev liblua5.1-0-dev
   libsnappy-dev libprotozero-dev libre2-dev zlib1g-dev libcurl4-openssl-dev libutf8proc-dev
@@ -28,7 +29,7 @@ TEST_PACKAGES=(
 )
 # shellcheck disable=SC2034
 # What scripts/check needs. mypy reads the types of NumPy, which a benchmark imports.
-LINT_PACKAGES=(clang-format clang-tidy-19 mypy flake8 shellcheck git python3 python3-numpy)
+LINT_PACKAGES=(clang-format clang-tidy-22 mypy flake8 shellcheck git python3 python3-numpy)
 # shellcheck disable=SC2034
 # What .ci/run adds: a browser for the console, judges of units and manual pages, bare systems to install the package on,
 # and programs made for Redis.
@@ -44,7 +45,7 @@ CI_PACKAGES=(
 # What `scripts/test deep` adds: the compiler with libFuzzer, the engines that cairn-bench compares ours with, file systems,
 # and Go with its Redis clients.
 DEEP_PACKAGES=(
-  clang-19 libclang-rt-19-dev librocksdb-dev libleveldb-dev btrfs-progs e2fsprogs
+  clang-22 libclang-rt-22-dev librocksdb-dev libleveldb-dev btrfs-progs e2fsprogs
   golang-go golang-gopkg-redis.v2-dev golang-gopkg-redis.v5-dev golang-github-garyburd-redigo-dev
   golang-github-gomodule-redigo-dev golang-github-mna-redisc-dev golang-github-fzambia-sentinel-dev
 )
@@ -140,8 +141,12 @@ install_build_packages() {
   install_packages "${BUILD_PACKAGES[@]}"
 }
 
-# Node.js is taken from wherever it is: its distributions disagree about which package has npm.
-install_npm() { command -v npm >/dev/null || install_packages nodejs npm; }
+# Node.js is taken from wherever it is, because that of Debian is too old.
+require_node() {
+  local version
+  version=$(node --print 'parseInt(process.versions.node)' 2>/dev/null) || true
+  ((${version:-0} >= 26)) || die "Node.js 26 or later is needed, with npm"
+}
 
 # Prints how many compilers may run at once: JOBS, or fewer if the memory does not hold so many of the largest units.
 build_jobs() {
@@ -158,8 +163,8 @@ build_jobs() {
 # Warnings are errors only with CAIRN_WERROR=ON, which .ci/run sets: a newer compiler must not stop a user's build.
 configure() {
   local log tool
-  for tool in c++:g++ cmake:cmake ninja:ninja-build; do
-    [[ $tool == c++:* && -n ${CXX:-} ]] || command -v "${tool%:*}" >/dev/null || die "${tool%:*} is missing; its package is ${tool#*:}"
+  for tool in "${CXX:-c++}" cmake ninja; do
+    command -v "${tool%% *}" >/dev/null || die "$tool is missing; building needs GCC 16, CMake 4.4 and Ninja"
   done
   log=$(mktemp /tmp/cairn-configure.XXXXXX)
   if ! (cd "$ROOT" && cmake --preset "$@" "-DCMAKE_COMPILE_WARNING_AS_ERROR=${CAIRN_WERROR:-OFF}") >"$log" 2>&1; then

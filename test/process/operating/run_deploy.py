@@ -307,10 +307,10 @@ def instructions():
 def image(workspace):
     """The Dockerfile has the expected bases, user and stop signal, and installs exactly the libraries that the binary needs."""
     all_of = instructions()
-    known = {"FROM", "ARG", "WORKDIR", "COPY", "RUN", "USER", "VOLUME", "EXPOSE", "STOPSIGNAL", "HEALTHCHECK", "ENTRYPOINT", "CMD"}
+    known = {"FROM", "ARG", "ENV", "WORKDIR", "COPY", "RUN", "USER", "VOLUME", "EXPOSE", "STOPSIGNAL", "HEALTHCHECK", "ENTRYPOINT", "CMD"}
     expect({w for w, _ in all_of} <= known, "instructions: %s" % {w for w, _ in all_of})
     bases = [r for w, r in all_of if w == "FROM"]
-    expect(bases == ["debian:12-slim AS build", "debian:12-slim"], "bases: %s" % bases)
+    expect(bases == ["${BASE:-mambaorg/micromamba:2-debian12-slim} AS build", "debian:12-slim"], "bases: %s" % bases)
     last = all_of[[i for i, (w, _) in enumerate(all_of) if w == "FROM"][-1]:]
     by_word = {w: r for w, r in last}
     expect(by_word["USER"] == "cairn" and by_word["STOPSIGNAL"] == "SIGTERM", "user and signal")
