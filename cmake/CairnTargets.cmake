@@ -2,7 +2,8 @@
 find_program(CCACHE ccache)
 if(CCACHE)
   # Without the sloppiness ccache keeps nothing that uses a precompiled header. The base lets it serve several clones.
-  set(CAIRN_LAUNCHER env CCACHE_SLOPPINESS=pch_defines,time_macros CCACHE_BASEDIR=${CMAKE_SOURCE_DIR} CCACHE_NOHASHDIR=1 ${CCACHE})
+  set(CAIRN_LAUNCHER env CCACHE_SLOPPINESS=pch_defines,time_macros CCACHE_BASEDIR=${CMAKE_SOURCE_DIR} CCACHE_NOHASHDIR=1
+    CCACHE_PCH_EXTSUM=1 ${CCACHE})
 endif()
 # A profile names the paths of the sources, and ccache would shorten them in only one of the two steps.
 if(NOT CAIRN_PROFILE)
@@ -86,6 +87,15 @@ if(CAIRN_UNITY)
     add_library(${target} OBJECT ${CMAKE_BINARY_DIR}/common_headers.cc)
     target_link_libraries(${target} PRIVATE cairn_flags)
     target_precompile_headers(${target} PRIVATE ${CMAKE_SOURCE_DIR}/cmake/common_headers.h)
+    # Precompiled headers differ in each build, so another clone would find none of its units in ccache. With this file beside
+    # them, ccache hashes their text instead.
+    set(text ${CMAKE_BINARY_DIR}/CMakeFiles/${target}.dir/cmake_pch.hxx.gch.sum)
+    separate_arguments(options UNIX_COMMAND "${CMAKE_CXX_COMPILER_ARG1} ${CMAKE_CXX_FLAGS} -std=c++${CMAKE_CXX_STANDARD}")
+    add_custom_command(OUTPUT ${text} DEPFILE ${text}.d VERBATIM COMMAND_EXPAND_LISTS
+      COMMAND ${CMAKE_CXX_COMPILER} ${options} $<$<BOOL:${CMAKE_SYSROOT}>:--sysroot=${CMAKE_SYSROOT}>
+        "$<LIST:TRANSFORM,$<TARGET_PROPERTY:${target},INCLUDE_DIRECTORIES>,PREPEND,-I>"
+        -x c++-header -w -E -P -dD -MD -MF ${text}.d -MT ${text} -o ${text} ${CMAKE_SOURCE_DIR}/cmake/common_headers.h)
+    target_sources(${target} PRIVATE ${text})
   endforeach()
   cairn_cold(cairn_cold_headers)
 endif()
