@@ -11,7 +11,7 @@ namespace cairn {
 // A string of so many bytes, which nothing was written to yet.
 inline std::string unfilled_string(size_t bytes) {
   std::string out;
-  out.resize_and_overwrite(bytes, [](char*, size_t size) { return size; });
+  out.resize_and_overwrite(bytes, [bytes](char*, size_t) { return bytes; });
   return out;
 }
 

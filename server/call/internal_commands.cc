@@ -96,6 +96,7 @@ const CommandSpec& page_command_for_load(const CommandSpec& page) {
   static const CommandSpec scan = as_upkeep(kScanRangeCommand, "\001LOADSCAN");
   static const CommandSpec ordered = as_upkeep(kOrderedPageCommand, "\001LOADORDERED");
   if (&page == &kScanRangeCommand) return scan;
+  // NOLINTNEXTLINE(bugprone-return-const-ref-from-parameter): all commands are constants.
   return &page == &kOrderedPageCommand ? ordered : page;
 }
 

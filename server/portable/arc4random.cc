@@ -1,5 +1,5 @@
-// The C++ library of Debian 12 refers to arc4random, which is new in glibc 2.36. This definition takes its place in the
-// portable cairnd, which would otherwise not start with glibc 2.34.
+// A C++ library built on Debian 12 refers to arc4random, which is new in glibc 2.36. This definition takes its place in
+// the portable cairnd, which would otherwise not start with glibc 2.34.
 #include <sys/random.h>
 
 #include <cerrno>

@@ -50,11 +50,12 @@ void InDoubtResolver::report_outcome_or_retry(const Shared& query, std::string_v
   }
   if (outcome == Outcome::kUnknown || outcome == Outcome::kNotApplied) return ask_again(query);
   if (const auto heir = outcome == Outcome::kRangeChanged && query->find_heir ? query->find_heir() : std::nullopt) {
+    // This node's map may still name the range that has merged. A leader of that one cannot answer for an heir.
+    if (*heir == query->range) return ask_again(query);
     InDoubtQuery moved = *query;
     if (moved.doubt.merged.value == 0) moved.doubt.merged = query->range;
     moved.range = *heir;
-    // This node's map may still name the range that has merged. A leader of that one cannot answer for an heir.
-    return ask_again(*heir == query->range ? query : std::make_shared<const InDoubtQuery>(std::move(moved)));
+    return ask_again(std::make_shared<const InDoubtQuery>(std::move(moved)));
   }
   query->done(WriteStatus::kCannotTell, {});
 }

@@ -322,13 +322,15 @@ def image(workspace):
             expect(run(["bash", "-n", "-c", rest]).returncode == 0, "RUN %s" % rest)
     # The packages that it installs are those that the binary needs itself, and those for S3.
     wanted, found = {"ca-certificates", "libcurl4"}, dict(re.findall(r"(\S+) => (/\S+)", run(["ldd", BINARY]).stdout))
+    for name in ("libgcc_s.so.1", "libstdc++.so.6"):  # The base image has these, and here they may be the compiler's own.
+        found.pop(name, None)
     for library in filter(None, map(found.get, re.findall(r"\(NEEDED\).*\[(.*)\]", run(["readelf", "-d", BINARY]).stdout))):
         real = os.path.realpath(library)  # packages name it with or without /usr
         owner = next(filter(None, (run(["dpkg", "-S", p]).stdout for p in (real, real.removeprefix("/usr"), library))), "?")
         wanted.add(owner.split(":")[0])
     installed = set(re.search(r"--no-install-recommends\s+(.*?)\s+&&", by_word["RUN"] if "apt-get" in by_word["RUN"] else
                               next(r for w, r in last if w == "RUN")).group(1).split())
-    expect(wanted - {"libc6", "libgcc-s1", "libstdc++6"} == installed, "packages: %s, needed %s" % (sorted(installed), sorted(wanted)))
+    expect(wanted - {"libc6"} == installed, "packages: %s, needed %s" % (sorted(installed), sorted(wanted)))
 
 
 def default_command(workspace):
