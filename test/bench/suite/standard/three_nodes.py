@@ -33,7 +33,7 @@ def cluster(run: Run) -> None:
 
 
 def quorum_reads(run: Run) -> None:
-    """GET on three nodes with cluster.lease_reads: false, compared with the default"""
+    """GET on three nodes with the default quorum reads, compared with cluster.lease_reads: true"""
     targets = {side: run.servers.cairn(3, {"cluster.lease_reads": leases})[0] for side, leases in (("quorum reads", "false"), ("lease reads", "true"))}
     for target in targets.values():
         loads.strings(target.port)
