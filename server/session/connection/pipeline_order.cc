@@ -35,12 +35,14 @@ bool is_same_lane(const Lane& one, const Lane& other) {
 }  // namespace
 
 [[gnu::always_inline]] inline Lane PipelineOrder::lane_of(const Way& way, std::string_view key) const {
+  // A command that was to run in the only range of its keyspace may have waited here while that range has split. It
+  // becomes a transaction, which no range keeps in order even with later commands on its own keys.
+  const KeyPlace place = way.place;
+  if (place.needs_all_keys && !sink_.has_sole_range(place.keyspace)) return {};
   if (is_unordered(client_) || way.consistency >= Consistency::kOne || CAIRN_PLANTED("pipeline-ignores-ranges"))
     return {Lane::Kind::kKeys};
   if (way.follows_map || client_.read_only) return {Lane::Kind::kSlots};
-  // A command that was to run in the only range of its keyspace may have waited here while that range has split.
-  const KeyPlace place = way.place;
-  if (place.slot == kAcrossRanges || (place.needs_all_keys && !sink_.has_sole_range(place.keyspace))) return {};
+  if (place.slot == kAcrossRanges) return {};
   const Lane lane = lanes_.lane_of(place, key);
   return way.is_part && lane.kind == Lane::Kind::kRange ? Lane() : lane;
 }
