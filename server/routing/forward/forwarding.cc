@@ -575,7 +575,11 @@ void Forwarding::answered(Request request, std::string_view reply) {
 // A leader answers the way that the last command has come. That may be the way of today, and not the item's own.
 void Forwarding::peer_lost(NodeId peer) {
   writer_.forget_texts(peer);
-  give_back(true, [&](const Item& item) { return item.hop == peer || relay_.hop_to(item.peer) == peer; });
+  // A command may have gone through a relay, and its reply over the direct link, which was back for a while.
+  const bool has_no_route = relay_.hop_to(peer).value == 0;
+  give_back(true, [&](const Item& item) {
+    return item.hop == peer || relay_.hop_to(item.peer) == peer || (item.peer == peer && has_no_route);
+  });
 }
 
 void Forwarding::relay_lost(NodeId peer, NodeId hop) {
