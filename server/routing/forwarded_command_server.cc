@@ -25,7 +25,8 @@ void ForwardedCommandServer::drop_connection_state(NodeId peer, Channel channel)
   if (channel == Channel::kLarge) {
     long_replies_.drop_replies_to_peer(peer);
   } else if (channel == Channel::kData) {
-    refused_.clear_refusals_of_node(peer);
+    // Commands that come through a relay outlive this connection, and would overtake the refused ones.
+    if (relay_.first_hop_for_reply(peer) == peer) refused_.clear_refusals_of_node(peer);
     deferred_forwards_.erase(peer);
     texts_.drop_texts_of_peer(peer);
     account_script_memory();

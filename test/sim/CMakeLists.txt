@@ -81,6 +81,8 @@ cairn_seeds(zones 7 100 60 DEEP)
 cairn_seeds(links 19 516 60 DEEP)
 cairn_lives(zones_behind_narrow_link 30 DEEP FLAGS --mode zones --seeds 2027101021..2027101061 --only nodes=2+2
   --only "incident=narrow link")
+cairn_lives(script_behind_split 2 FLAGS --mode transactions --seeds 2801080005)
+cairn_lives(relay_beside_flapping_link 2 FLAGS --mode transactions --seeds 2801080350)
 cairn_lives(entries_behind_system_snapshot 2 DEEP FLAGS --mode moves --seeds 270104024)
 # Synchronous writes go on after a change of the metadata, although the leader of the system range is cut off from the standby.
 foreach(change prefix-rule deletion new-keyspace)
