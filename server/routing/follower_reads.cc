@@ -1,6 +1,7 @@
 #include "server/routing/follower_reads.h"
 
 #include <algorithm>
+#include <ranges>
 
 #include "base/plant.h"
 #include "server/call/outcome.h"
@@ -38,6 +39,10 @@ struct FollowerReads::Read {
   uint32_t fetches = 0;
   storage::FetchRequest wanted;  // all that was fetched so far: every fetch brings all of it, as of one moment
   FetchedRows fetched;
+  bool is_ready = false;  // It waits only for the earlier reads of its stream.
+  bool is_over = false;   // It is answered or has gone to the leader, or its client has left.
+
+  Key key() const { return {command.target().id, range}; }
 };
 
 FollowerReads::Taken FollowerReads::offer(const CommandCall& call, Execution execution, RangeId range,
@@ -54,7 +59,8 @@ FollowerReads::Taken FollowerReads::offer(const CommandCall& call, Execution exe
   }
   if (!possible) return Taken::kNo;
   auto read = std::make_shared<Read>();
-  if (fresh(key, execution, *replica, read->index)) {
+  const bool is_first = stream == streams_.end(), is_fresh = fresh(key, execution, *replica, read->index);
+  if (is_fresh && is_first) {
     storage::FetchRequest missing;
     const auto status = evaluate(*replica, call, read->index, nullptr, reply, missing);
     if (status == EvalStatus::kDone) return Taken::kReplied;
@@ -64,10 +70,11 @@ FollowerReads::Taken FollowerReads::offer(const CommandCall& call, Execution exe
   read->range = range;
   read->command = OwnedCommand(call);
   read->since = loop_.now();
-  ++streams_[key].reads;
-  if (read->index.index.value == 0) {
+  read->is_ready = is_fresh && !is_first;
+  streams_[key].reads.push_back(read);
+  if (!is_fresh) {
     gathered_[range].push_back(std::move(read));
-  } else {
+  } else if (is_first) {
     fetch(read, {});
   }
   return Taken::kLater;
@@ -133,9 +140,9 @@ void FollowerReads::answered(RangeId range, Instant asked, const Reads& reads, s
   }
   if (!index) {  // no leader in time
     for (const auto& read : reads) {
-      const ReplyTarget target = read->command.target();
-      finish({target.id, range});
-      router_.deliver(target, reply);
+      if (std::exchange(read->is_over, true)) continue;
+      router_.deliver(read->command.target(), reply);
+      advance(read->key());
     }
     return;
   }
@@ -145,7 +152,7 @@ void FollowerReads::answered(RangeId range, Instant asked, const Reads& reads, s
   }
   Reads& waiting = waiting_[range];
   for (const auto& read : reads) {
-    if (!busy(read->command.target().id, range)) continue;  // its client is gone
+    if (read->is_over) continue;
     read->index = *index;
     read->deadline = loop_.now() + kLagMax;
     waiting.push_back(read);
@@ -161,7 +168,7 @@ void FollowerReads::applied(RangeId range) {
   move_if(found->second, ready,
           [&](const auto& read) { return replica == nullptr || replica->applied() >= read->index.index; });
   if (found->second.empty()) waiting_.erase(found);
-  for (const auto& read : ready) run(read);
+  for (const auto& read : ready) run_in_turn(*read);
 }
 
 LogIndex FollowerReads::lifted_fence_of(const Replica& replica) const {
@@ -205,6 +212,35 @@ void FollowerReads::expire() {
   for (const auto& read : late) pass_on(*read);
 }
 
+void FollowerReads::run_in_turn(Read& read) {
+  read.is_ready = true;
+  advance(read.key());
+}
+
+// Delivering and forwarding may bring further commands of the stream, or end it.
+void FollowerReads::advance(const Key& key) {
+  std::vector<std::string_view> argv;
+  for (auto found = streams_.find(key); found != streams_.end(); found = streams_.find(key)) {
+    Stream& stream = found->second;
+    if (!stream.reads.empty()) {
+      const std::shared_ptr<Read> read = stream.reads.front();
+      if (read->is_over) {
+        stream.reads.pop_front();
+      } else if (std::exchange(read->is_ready, false)) {
+        run(read);
+      } else {
+        return;
+      }
+    } else if (!stream.behind.empty()) {
+      const auto [command, since] = std::move(stream.behind.front());
+      stream.behind.pop_front();
+      forward(command.call(argv), key.second, std::max(since, stream.served_at));
+    } else {
+      streams_.erase(found);
+    }
+  }
+}
+
 void FollowerReads::run(const std::shared_ptr<Read>& read) {
   Replica* replica = ranges_.find(read->range);
   // One that leads by now has effects of its own that a reader must see.
@@ -222,12 +258,8 @@ void FollowerReads::run(const std::shared_ptr<Read>& read) {
   const auto status = evaluate(*replica, call, read->index, &read->fetched, reply, missing);
   if (!status || (status == EvalStatus::kNeedsRows && read->fetches >= kFetchesMax)) return pass_on(*read);
   if (status == EvalStatus::kNeedsRows) return fetch(read, std::move(missing));
-  // What has waited behind reads that are served has not waited for a leader.
-  const Key key{call.target.id, read->range};
-  if (const auto stream = streams_.find(key); stream != streams_.end() && stream->second.reads == 1) {
-    for (auto& [command, since] : stream->second.behind) since = loop_.now();
-  }
-  finish(key);
+  read->is_over = true;
+  streams_.at(read->key()).served_at = loop_.now();
   router_.deliver(call.target, bytes);
 }
 
@@ -257,9 +289,7 @@ std::optional<EvalStatus> FollowerReads::evaluate(Replica& replica, const Comman
   }
   if (status == EvalStatus::kDone && !view.leader_wanted()) {
     metrics_.served.add_owned();
-    if (call.target.consistency == Consistency::kSession &&
-        (fetched == nullptr || busy(call.target.id, replica.range())))
-      seen_[{call.target.id, replica.range()}] = replica.applied();
+    if (call.target.consistency == Consistency::kSession) seen_[{call.target.id, replica.range()}] = replica.applied();
     metrics_.lookups.add(lookups);
     for (const Notice& notice : view.notices) {
       if (notice.kind == Notice::Kind::kScriptCalls) hub_.script_has_run(notice.data);
@@ -276,63 +306,47 @@ void FollowerReads::fetch(const std::shared_ptr<Read>& read, storage::FetchReque
   ++read->fetches;
   if (const TraceId trace = read->command.target().trace; trace != 0)
     loop_.traces().add_wait(trace, read->range, "rows from its disk");
-  const uint64_t id = next_fetch_++;
-  fetching_.emplace(id, read);
   storage::FetchRequest& wanted = read->wanted;
   std::move(missing.rows.begin(), missing.rows.end(), std::back_inserter(wanted.rows));
   std::move(missing.prefixes.begin(), missing.prefixes.end(), std::back_inserter(wanted.prefixes));
   storage::FetchRequest request;
   request.rows = wanted.rows;
   request.prefixes = wanted.prefixes;
-  if (request.prefixes.empty()) return read_from_disk(id, std::move(request), {});
+  if (request.prefixes.empty()) return read_from_disk(read, std::move(request), {});
   const uint64_t bytes = memory_for_pages(request);
-  node_.memory->admit(MemoryConsumer::kCommands, bytes,
-                      loop_.unless_stopped([this, id, request = std::move(request)](MemoryReservation memory) mutable {
-                        read_from_disk(id, std::move(request), std::move(memory));
-                      }));
+  node_.memory->admit(
+      MemoryConsumer::kCommands, bytes,
+      loop_.unless_stopped([this, read, request = std::move(request)](MemoryReservation memory) mutable {
+        read_from_disk(read, std::move(request), std::move(memory));
+      }));
 }
 
-void FollowerReads::read_from_disk(uint64_t id, storage::FetchRequest request, MemoryReservation memory) {
-  auto done = [this, id, memory = std::move(memory)](Result<storage::FetchResult> result) mutable {
+void FollowerReads::read_from_disk(const std::shared_ptr<Read>& read, storage::FetchRequest request,
+                                   MemoryReservation memory) {
+  auto done = [this, read, memory = std::move(memory)](Result<storage::FetchResult> result) mutable {
     memory = {};
-    const auto found = fetching_.find(id);
-    if (found == fetching_.end()) return;
-    const std::shared_ptr<Read> read = std::move(found->second);
-    fetching_.erase(found);
-    if (!result) return pass_on(*read);
+    if (!result || read->is_over) return pass_on(*read);
     read->fetched.clear();
     read->fetched.add(read->wanted.rows, read->wanted.prefixes, std::move(*result));
-    run(read);
+    run_in_turn(*read);
   };
-  const auto waiting = fetching_.find(id);
-  Replica* replica = waiting != fetching_.end() ? ranges_.find(waiting->second->range) : nullptr;
+  Replica* replica = read->is_over ? nullptr : ranges_.find(read->range);
   if (replica == nullptr) return done(Error{ErrorCode::kUnavailable, "the replica has gone"});
   replica->tablet().fetch(std::move(request), loop_.unless_stopped(std::move(done)));
 }
 
+// The leader may show a newer state than the replica here has, so the later reads of the stream go there too.
 void FollowerReads::pass_on(Read& read) {
-  metrics_.passed_on.add_owned();
-  std::vector<std::string_view> argv;
-  const CommandCall call = read.command.call(argv);
-  forward(call, read.range, read.since);
-  finish({call.target.id, read.range});
-}
-
-void FollowerReads::finish(const Key& key) {
-  auto found = streams_.find(key);
-  if (found == streams_.end() || --found->second.reads > 0) return;
-  // Forwarding may deliver a reply, which may bring further commands of the stream, or end it.
-  std::vector<std::string_view> argv;
-  while (found != streams_.end() && found->second.reads == 0) {
-    if (found->second.behind.empty()) {
-      streams_.erase(found);
-      return;
-    }
-    const auto [command, since] = std::move(found->second.behind.front());
-    found->second.behind.pop_front();
-    forward(command.call(argv), key.second, since);
-    found = streams_.find(key);
+  if (read.is_over) return;
+  Stream& stream = streams_.at(read.key());
+  while (!read.is_over) {
+    const std::shared_ptr<Read> last = std::move(stream.reads.back());
+    stream.reads.pop_back();
+    if (std::exchange(last->is_over, true)) continue;
+    metrics_.passed_on.add_owned();
+    stream.behind.emplace_front(last->command, last->since);
   }
+  advance(read.key());
 }
 
 void FollowerReads::forget_seen(uint64_t session, std::optional<RangeId> range) {
@@ -344,31 +358,22 @@ void FollowerReads::forget_seen(uint64_t session, std::optional<RangeId> range) 
 void FollowerReads::session_closed(uint64_t session) {
   passed_by(session);
   const auto first = streams_.lower_bound({session, RangeId{0}}), end = streams_.lower_bound({session + 1, RangeId{0}});
-  if (first == end) return;
-  streams_.erase(first, end);
-  const auto gone = [session](const auto& read) { return read->command.target().id == session; };
-  for (auto* lists : {&gathered_, &waiting_}) {
-    for (auto& [range, reads] : *lists) reads.remove_if(gone);
-    std::erase_if(*lists, [](const auto& list) { return list.second.empty(); });
+  for (const Stream& stream : std::ranges::subrange(first, end) | std::views::values) {
+    for (const auto& read : stream.reads) read->is_over = true;
   }
-  std::erase_if(fetching_, [&](const auto& read) { return gone(read.second); });
+  streams_.erase(first, end);
 }
 
 void FollowerReads::fail_all(std::string_view error) {
-  std::vector<ReplyTarget> targets;
-  for (const auto* lists : {&gathered_, &waiting_}) {
-    for (const auto& [range, reads] : *lists) {
-      for (const auto& read : reads) targets.push_back(read->command.target());
-    }
-  }
-  for (const auto& [id, read] : fetching_) targets.push_back(read->command.target());
-  for (const auto& [key, stream] : streams_) {
-    for (const auto& [command, since] : stream.behind) targets.push_back(command.target());
-  }
   gathered_.clear();
   waiting_.clear();
-  fetching_.clear();
-  streams_.clear();
+  std::vector<ReplyTarget> targets;
+  for (const auto& [key, stream] : std::exchange(streams_, {})) {
+    for (const auto& read : stream.reads) {
+      if (!std::exchange(read->is_over, true)) targets.push_back(read->command.target());
+    }
+    for (const auto& [command, since] : stream.behind) targets.push_back(command.target());
+  }
   for (const ReplyTarget& target : targets) router_.deliver(target, error);
 }
 

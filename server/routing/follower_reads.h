@@ -12,6 +12,7 @@
 #include <string_view>
 #include <vector>
 
+#include "base/lazy_queue.h"
 #include "base/memory_budget.h"
 #include "server/call/command_call.h"
 #include "server/call/execution.h"
@@ -72,10 +73,13 @@ class FollowerReads : DataPlanePart {
  private:
   struct Read;
   using Reads = std::list<std::shared_ptr<Read>>;
-  // Of one connection for one range. Reads overtake each other; whatever else comes waits for all of them.
+  // The commands of one connection for one range.
+  // Invariant: only the first of `reads` is evaluated or fetches rows, and `behind` goes to the leader after the last.
+  // Otherwise a read could show an older state than the one before it.
   struct Stream {
-    size_t reads = 0;
+    LazyQueue<std::shared_ptr<Read>, 16> reads;
     std::deque<std::pair<OwnedCommand, Instant>> behind;  // and when they have come
+    Instant served_at = 0;  // The time behind reads that are served here does not count as a wait for a leader.
   };
   using Key = std::pair<uint64_t, RangeId>;
   struct Known {
@@ -97,15 +101,16 @@ class FollowerReads : DataPlanePart {
   void forward(const CommandCall& call, RangeId range, Instant since);  // `since`: when the command has come
   bool fresh(const Key& key, Execution execution, const Replica& replica, ReadIndex& index) const;
   void answered(RangeId range, Instant asked, const Reads& reads, std::string_view reply);
+  void run_in_turn(Read& read);
+  void advance(const Key& key);
   void run(const std::shared_ptr<Read>& read);
   // nullopt: rows are missing, or only the leader can answer.
   std::optional<EvalStatus> evaluate(Replica& replica, const CommandCall& call, const ReadIndex& index,
                                      const FetchedRows* fetched, RespWriter& reply, storage::FetchRequest& missing);
   void fetch(const std::shared_ptr<Read>& read, storage::FetchRequest missing);
-  void read_from_disk(uint64_t id, storage::FetchRequest request, MemoryReservation memory);
+  void read_from_disk(const std::shared_ptr<Read>& read, storage::FetchRequest request, MemoryReservation memory);
   void pass_on(Read& read);
   void forget_seen(uint64_t session, std::optional<RangeId> range);
-  void finish(const Key& key);
 
   RangeRouter& router_;
   Ranges& ranges_;
@@ -113,10 +118,8 @@ class FollowerReads : DataPlanePart {
   std::map<Key, Stream> streams_;
   std::map<RangeId, Reads> gathered_;
   std::map<RangeId, Reads> waiting_;  // for the replica to apply what they need
-  std::map<uint64_t, std::shared_ptr<Read>> fetching_;
-  uint64_t next_fetch_ = 1;
-  std::map<RangeId, Known> known_;  // newest answer by range; empty if linearizable
-  std::map<Key, LogIndex> seen_;    // by the reads of sessions
+  std::map<RangeId, Known> known_;    // newest answer by range; empty if linearizable
+  std::map<Key, LogIndex> seen_;      // by the reads of sessions
   std::map<RangeId, CaughtUp> caught_up_;
   Instant next_catch_up_ = 0;
   FollowerReadMetrics metrics_;

@@ -167,6 +167,34 @@ TEST_CASE("the time behind a follower's slow read does not count as a wait for a
   CHECK(t.follower->take() == "+OK\r\n");
 }
 
+TEST_CASE("a read that waits for the follower's disk is not overtaken by the next read of its connection") {
+  NodeOptions options = NodeHarness::options("");
+  options.store.block_cache_bytes = 0;
+  options.store.hot_row_bytes = 0;
+  options.failures.follower_staleness = GENERATE(Duration{0}, 10 * kSecond);
+  Three t(options);
+  REQUIRE(t.ask(*t.leader, {"SET", "{k}flag", "0"}) == "+OK\r\n");
+  t.h.run_for(kSecond);
+  t.follower->node->replicas().at(RangeId{1})->tablet().flush();
+  t.h.run_for(kSecond);
+  REQUIRE(t.ask(*t.leader, {"SET", "{k}data", "old"}) == "+OK\r\n");
+  REQUIRE(t.ask(*t.follower, {"GET", "{k}data"}) == bulk("old"));
+
+  t.h.fs.set_cold(true);
+  t.h.background_hangs = true;
+  t.follower->session->on_input(request({"MULTI"}) + request({"GET", "{k}flag"}) + request({"EXEC"}) +
+                                request({"GET", "{k}data"}));
+  t.h.run_for(100 * kMillisecond);
+  REQUIRE(t.follower->take() == "+OK\r\n+QUEUED\r\n");
+  REQUIRE(t.ask(*t.leader, {"SET", "{k}data", "new"}) == "+OK\r\n");
+  REQUIRE(t.ask(*t.leader, {"SET", "{k}flag", "1"}) == "+OK\r\n");
+  t.h.run_for(100 * kMillisecond);
+  t.h.background_hangs = false;
+  t.h.run_for(kSecond);
+  CHECK(t.follower->take() == "*1\r\n" + bulk("1") + bulk("new"));
+  CHECK(t.metrics().passed_on.get() == 0);
+}
+
 TEST_CASE("bounded staleness: one answer of the leader serves for that time") {
   NodeOptions options = NodeHarness::options("");
   options.failures.follower_staleness = kSecond;
