@@ -19,17 +19,40 @@ constexpr Duration kLongReplyLook = kMillisecond;
 constexpr uint64_t kAnsweredBetweenLooks = 256U << 10U;
 constexpr size_t kToldMax = 10'000;
 constexpr size_t kSpareArgumentsMax = 1024;
+
+// Returns nothing for a frame of another kind.
+std::optional<ForwardFrame> deferred_command(std::string_view bytes) {
+  const auto outer = ForwardWithoutTextsFrame::decode(bytes);
+  return ForwardFrame::decode(outer ? outer->inner : bytes);
+}
 }  // namespace
+
+void ForwardedCommandServer::tick() {
+  const Instant now = loop_.now();
+  (void)standstill_.look(now);
+  refused_.forget_old_refusals(now);
+}
 
 void ForwardedCommandServer::drop_connection_state(NodeId peer, Channel channel) {
   if (channel == Channel::kLarge) {
     long_replies_.drop_replies_to_peer(peer);
   } else if (channel == Channel::kData) {
-    // Commands that come through a relay outlive this connection, and would overtake the refused ones.
-    if (relay_.first_hop_for_reply(peer) == peer) refused_.clear_refusals_of_node(peer);
-    deferred_forwards_.erase(peer);
+    refuse_deferred_commands(peer);
     texts_.drop_texts_of_peer(peer);
     account_script_memory();
+  }
+}
+
+// The peer may have died, and a blocking command would then pop an element for nobody. But it may also reach this node
+// through a relay, so the commands cannot be dropped silently: later ones of their connections would overtake them.
+void ForwardedCommandServer::refuse_deferred_commands(NodeId from) {
+  const auto deferred = deferred_forwards_.extract(from);
+  if (!deferred) return;
+  for (const auto& [sender, bytes] : deferred.mapped()) {
+    const std::optional<ForwardFrame> frame = deferred_command(bytes.view());
+    if (!frame) continue;
+    refuse_command_and_stream({{ReplyTarget::Kind::kPeer, from, frame->request, frame->session, frame->epoch}},
+                              frame->range, node_.identity.node);
   }
 }
 
@@ -86,8 +109,7 @@ void ForwardedCommandServer::cancel_closed_client_commands(const PeerIdentity& f
   if (deferred == deferred_forwards_.end()) return;
   if (frame->gone) {
     std::erase_if(deferred->second, [&](const auto& waiting) {
-      const auto outer = ForwardWithoutTextsFrame::decode(waiting.second.view());
-      const auto command = ForwardFrame::decode(outer ? outer->inner : waiting.second.view());
+      const auto command = deferred_command(waiting.second.view());
       return command && command->session == frame->session;
     });
   } else {

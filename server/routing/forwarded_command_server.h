@@ -24,7 +24,7 @@ class ForwardedCommandServer : DataPlanePart {
   // Takes a command, a bundle of commands, or the text of a script.
   void dispatch_or_defer_frame(const PeerIdentity& from, const SharedBytes& bytes);
   void cancel_closed_client_commands(const PeerIdentity& from, const SharedBytes& bytes);
-  void tick() { (void)standstill_.look(loop_.now()); }
+  void tick();
   void drop_connection_state(NodeId peer, Channel channel);
   void send_reply_to_origin(const ReplyTarget& target, std::string_view reply);
   void send_queued_keepalive(const ReplyTarget& target);  // See ReplicaReplies::send_queued_keepalive().
@@ -35,6 +35,7 @@ class ForwardedCommandServer : DataPlanePart {
 
  private:
   bool has_excess_reply_backlog(NodeId from) const;
+  void refuse_deferred_commands(NodeId from);
   void queue_frame_for_retry(const PeerIdentity& from, SharedBytes bytes);
   void run_command_or_cache_script(const PeerIdentity& from, std::string_view bytes);
   void restore_script_texts_and_run(const PeerIdentity& from, std::string_view bytes);

@@ -1,29 +1,36 @@
 #include "server/routing/forward/refused_forward_streams.h"
 
 #include <algorithm>
+#include <utility>
 
 namespace cairn::server {
 
 bool RefusedForwardStreams::is_stream_refused(const ReplyTarget& target, RangeId range) {
-  if (refusals_.empty()) return false;
-  const auto found = refusals_.find({target.node, target.sequence, range});
-  if (found == refusals_.end()) return false;
-  const Refusal now{target.id >> kRequestBits, target.epoch};
-  if (now > found->second) {
-    refusals_.erase(found);
-    return false;
+  for (auto* generation : {&refusals_, &older_refusals_}) {
+    if (generation->empty()) continue;
+    const auto found = generation->find({target.node, target.sequence, range});
+    if (found == generation->end()) continue;
+    const Refusal now{target.id >> kRequestBits, target.epoch};
+    if (now <= found->second) return now.life == found->second.life;
+    generation->erase(found);
   }
-  return now.life == found->second.life;
+  return false;
 }
 
 void RefusedForwardStreams::mark_stream_refused(const ReplyTarget& target, RangeId range) {
-  if (refusals_.size() >= kMax) refusals_.erase(refusals_.begin());
-  Refusal& known = refusals_[{target.node, target.sequence, range}];
+  if (refusals_.size() >= kMax) begin_generation();
+  const Key key{target.node, target.sequence, range};
+  refusals_.insert(older_refusals_.extract(key));
+  Refusal& known = refusals_[key];
   known = std::max(known, Refusal{target.id >> kRequestBits, target.epoch});
 }
 
-void RefusedForwardStreams::clear_refusals_of_node(NodeId node) {
-  std::erase_if(refusals_, [&](const auto& entry) { return entry.first.node == node; });
+void RefusedForwardStreams::forget_old_refusals(Instant now) {
+  if (now < next_generation_at_) return;
+  next_generation_at_ = now + kKeptFor;
+  begin_generation();
 }
+
+void RefusedForwardStreams::begin_generation() { older_refusals_ = std::exchange(refusals_, {}); }
 
 }  // namespace cairn::server

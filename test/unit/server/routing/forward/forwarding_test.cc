@@ -713,6 +713,17 @@ TEST_CASE("refusals of a node's previous process do not affect its next one") {
   CHECK_FALSE(refused.is_stream_refused(target(5, 2), kRange));
 }
 
+TEST_CASE("a refusal lasts for minutes, but not for ever") {
+  RefusedForwardStreams refused;
+  const ReplyTarget target{ReplyTarget::Kind::kPeer, {2}, 9, 7, 300};
+  refused.mark_stream_refused(target, kRange);
+  Instant now = 0;
+  for (; refused.is_stream_refused(target, kRange) && now < 3600 * kSecond; now += kSecond)
+    refused.forget_old_refusals(now);
+  CHECK(now >= 600 * kSecond);
+  CHECK(now < 3600 * kSecond);
+}
+
 TEST_CASE("a write gets INDETERMINATE when the last route for its reply is lost") {
   Host host;
   host.leader = {2};
