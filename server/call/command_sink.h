@@ -74,8 +74,9 @@ class Lanes {
   virtual Lane lane_of(KeyPlace /*place*/, std::string_view /*key*/) const {
     return {.kind = Lane::Kind::kRange, .has_all_keys = true};
   }
-  // Whether a command of the session for this range has not been evaluated yet.
-  virtual bool has_waiting_command(uint64_t /*session*/, RangeId /*range*/) { return false; }
+  // Returns true if a command of the session may run in another local range while its commands for `range` are not
+  // answered yet. `has_written`: a write of the session is not answered.
+  virtual bool try_change_local_range(uint64_t /*session*/, RangeId /*range*/, bool /*has_written*/) { return true; }
   virtual bool has_leader(RangeId /*range*/) { return true; }                    // As far as this node knows.
   virtual bool tracks_key_uses(KeyspaceId /*keyspace*/) const { return false; }  // Its policy is LRU or LFU.
 };

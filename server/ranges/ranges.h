@@ -65,6 +65,7 @@ class Ranges : DataPlanePart {
   void reconcile_and_refresh_tick_set();
 
   const Replicas& all() const { return replicas_; }
+  storage::SharedLog& log() const { return storage_.log(); }        // Requires: there is a replica.
   storage::TabletStore& store() const { return storage_.store(); }  // Requires: there is a replica.
   Replica* find(RangeId range) const;                               // Null: this node has no replica of the range.
   RetainedCopies& retained_copies() const { return *retained_copies_; }

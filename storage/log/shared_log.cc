@@ -1,6 +1,7 @@
 #include "storage/log/shared_log.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "base/assert.h"
 #include "base/plant.h"
@@ -107,7 +108,7 @@ void SharedLogImpl::add(const Record& record) {
 }
 
 void SharedLogImpl::begin_records(uint64_t bytes) {
-  if (filling_ && !filling_->empty() && filling_->size() + bytes > options_.batch_bytes_max) seal();
+  if (filling_ && !filling_->empty() && !is_atomic_ && filling_->size() + bytes > options_.batch_bytes_max) seal();
   if (!filling_) {
     if (spare_buffers_.empty()) {
       filling_ = std::make_unique<BatchBuffer>();
@@ -133,6 +134,16 @@ void SharedLogImpl::flush() {
   pump();
 }
 
+// While the disk is slow, the records of many turns would otherwise pile up in one write without a limit.
+void SharedLogImpl::begin_atomic_records() {
+  if (!std::exchange(is_atomic_, true) && filling_ && filling_->size() > options_.batch_bytes_max / 2) seal();
+}
+
+void SharedLogImpl::end_atomic_records() {
+  is_atomic_ = false;
+  flush();
+}
+
 // Callbacks may call append() and flush(); an inline writer answers inside write(). Hence a loop, not
 // recursion.
 void SharedLogImpl::pump() {
@@ -140,7 +151,7 @@ void SharedLogImpl::pump() {
   pumping_ = true;
   const std::weak_ptr<SharedLogImpl*> alive = self_;
   while (!failed_ && !in_flight_) {
-    if (flush_requested_) {
+    if (flush_requested_ && !is_atomic_) {
       if (filling_ && !filling_->empty()) seal();
       flush_requested_ = false;
     }

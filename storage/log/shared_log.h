@@ -148,6 +148,11 @@ class SharedLog {
   virtual LogPosition durable() const = 0;
   // Starts the durable write of the filled batch unless one is under way (then it follows by itself).
   virtual void flush() = 0;
+  // A crash leaves all or none of the records that are added between these calls, because they share one durable write,
+  // which may exceed the usual size. The first call may be repeated. The second one flushes.
+  virtual void begin_atomic_records() = 0;
+  virtual void end_atomic_records() = 0;
+  virtual bool has_open_atomic_records() const = 0;
   // A durable write is under way.
   virtual bool writing() const = 0;
 

@@ -37,6 +37,9 @@ class SharedLogImpl final : public SharedLog {
   LogPosition end() const override { return end_; }
   LogPosition durable() const override { return durable_; }
   void flush() override;
+  void begin_atomic_records() override;
+  void end_atomic_records() override;
+  bool has_open_atomic_records() const override { return is_atomic_; }
   bool writing() const override { return in_flight_ != nullptr; }
   bool has_room() const override;
   uint64_t room_bytes() const override {
@@ -118,6 +121,7 @@ class SharedLogImpl final : public SharedLog {
   std::vector<std::unique_ptr<BatchBuffer>> spare_buffers_;
   std::shared_ptr<BatchBuffer> in_flight_;
   bool flush_requested_ = false;
+  bool is_atomic_ = false;  // `filling_` must not be sealed.
   bool pumping_ = false;
   bool unvouched_ = false;  // the newest durable batch is named by no later header
   bool failed_ = false;

@@ -121,6 +121,7 @@ inline std::vector<std::string_view> plants() {
           "pipeline-passes-failure",
           "pipeline-passes-waiting-command",
           "local-ranges-pass-waiting-command",
+          "local-ranges-tear-pipeline",
           "split-reorders-pipeline",
           "overwrite-keeps-elements",
           "reader-takes-keys-for-absent",

@@ -1,5 +1,6 @@
 #include "server/coordination/clients/range_lanes.h"
 
+#include "base/plant.h"
 #include "server/cluster/state/data_plane_metrics.h"
 #include "server/cluster/state/node_state.h"
 #include "server/ranges/ranges.h"
@@ -7,8 +8,13 @@
 #include "server/replica/leadership.h"
 #include "server/replica/replica.h"
 #include "server/session/hub.h"
+#include "storage/log/shared_log.h"
 
 namespace cairn::server {
+namespace {
+// While a node has more uncommitted bytes, a pipeline waits for its replies at each change of range.
+constexpr uint64_t kAtomicBytesMax = 8U << 20U;
+}  // namespace
 
 // A keyspace that acknowledges writes before their commit can lose any of them in a failover, so it promises no order.
 Lane RangeLanes::lane_of(KeyPlace place, std::string_view key) const {
@@ -30,6 +36,18 @@ bool RangeLanes::tracks_key_uses(KeyspaceId keyspace) const {
   return hub_.size_limits != nullptr && tracks_uses(hub_.size_limits->cache_state_of(keyspace).policy);
 }
 
+// Each range collects the writes of a turn in its own entry, and the entries reach the WAL in any order. A crash must
+// not keep the later write of a connection without the earlier one, so the entries of this turn share one durable
+// write.
+bool RangeLanes::try_change_local_range(uint64_t session, RangeId range, bool has_written) {
+  if (has_waiting_command(session, range)) return false;
+  if (!has_written || CAIRN_PLANTED("local-ranges-tear-pipeline")) return true;
+  if (counters_.replica.pending_bytes > kAtomicBytesMax) return false;
+  ranges_.log().begin_atomic_records();
+  return true;
+}
+
+// Whether a command of the session for this range has not been evaluated yet.
 bool RangeLanes::has_waiting_command(uint64_t session, RangeId range) {
   const Forwarding& forwarding = range_router_.forwarding();
   if (forwarding.busy(session, range) || forwarding.unrouted(session)) return true;

@@ -13,11 +13,13 @@ class RangeLanes final : DataPlanePart, public Lanes {
       : DataPlanePart(part), ranges_(ranges), range_router_(range_router), hub_(hub) {}
 
   Lane lane_of(KeyPlace place, std::string_view key) const override;
-  bool has_waiting_command(uint64_t session, RangeId range) override;
+  bool try_change_local_range(uint64_t session, RangeId range, bool has_written) override;
   bool has_leader(RangeId range) override { return range_router_.expected_leader(range).value != 0; }
   bool tracks_key_uses(KeyspaceId keyspace) const override;
 
  private:
+  bool has_waiting_command(uint64_t session, RangeId range);
+
   Ranges& ranges_;
   RangeRouter& range_router_;
   const SessionHub& hub_;

@@ -25,13 +25,17 @@ void DataPlane::end_turn() {
   node_.memory->start_queued_work();
   routing_.withdraw_closed_clients();
   coordination_.resolve_blocking_intents();
-  for (coordination_.send_round(); driver_.any_touched() || routing_.has_round(); coordination_.send_round()) {
+  const auto has_work = [this] {
+    return driver_.any_touched() || routing_.has_round() || log().has_open_atomic_records();
+  };
+  for (coordination_.send_round(); has_work(); coordination_.send_round()) {
     routing_.send_round();
     driver_.process_scheduled_replicas();
     range_store_.end_turn();
     // Appends leave before the own write starts: peers' disks work at the same time as ours.
     sender_.flush();
-    log().flush();
+    // A replica with more work may have writes that belong to the atomic records (RangeLanes::try_change_local_range).
+    driver_.any_touched() ? log().flush() : log().end_atomic_records();
   }
   coordination_.end_turn();
   range_store_.end_turn();

@@ -27,12 +27,20 @@ uint64_t writer_session_id(const CommandCall& call) {
   return attempt ? full_session_id(attempt->ticket.client.node, attempt->ticket.client.session) : call.target.writer();
 }
 
+bool is_only_voter(const ReplicaState& replica) {
+  const consensus::Configuration& members = replica.core().configuration();
+  return members.voters.size() == 1 && !members.joint();
+}
+
+bool has_message(const Notices& notices) {
+  return std::ranges::any_of(notices, [](const Notice& notice) { return notice.kind <= Notice::Kind::kShardMessage; });
+}
+
 // No other leader can run the write again, and a later read of its one key waits for the pending row anyway. Other
 // reads of the connection need not wait here, because their replies leave behind that of the write.
 bool is_final_string_write(const ReplicaState& replica, const CommandCall& call) {
-  const consensus::Configuration& members = replica.core().configuration();
-  return members.voters.size() == 1 && !members.joint() && call.target.kind == ReplyTarget::Kind::kSession &&
-         call.spec->last_key == 1 && call.spec->group == "string";
+  return is_only_voter(replica) && call.target.kind == ReplyTarget::Kind::kSession && call.spec->last_key == 1 &&
+         call.spec->group == "string";
 }
 
 [[gnu::noinline]] void trace_next_entry(const ReplicaState& replica, TraceId trace) {
@@ -134,6 +142,14 @@ ReplyDelivery ProposalBatcher::settle_read(const CommandCall& call, RespWriter& 
   if (call.target.wants_receipt)
     seen_batch = std::max(
         seen_batch, record_noop_write_receipt(call, std::string_view(reply.buffer()).substr(reply_start), notices));
+  // A pipeline does not wait between the ranges of a single node (PipelineOrder::may_follow). So the messages of a
+  // script that has changed nothing need an entry, or they would leave before an earlier write of another range is
+  // durable.
+  if (!notices.empty() && (call.spec->flags & kWrite) != 0 && replica_.metrics.pending_bytes != 0 &&
+      has_message(notices) && is_only_voter(replica_) && !replica_.convergent()) {
+    force_entry();
+    seen_batch = evaluator_.pending().batch_number();
+  }
   // The lease is checked after the value was read. In the other order, a pause between the two could allow a stale
   // read.
   replica_.served_at = replica_.loop.now();
@@ -182,8 +198,7 @@ ReplyDelivery ProposalBatcher::settle_read(const CommandCall& call, RespWriter& 
 // published messages, they wait for the entry with that receipt. Returns the batch of that entry then, and otherwise 0.
 uint64_t ProposalBatcher::record_noop_write_receipt(const CommandCall& call, std::string_view reply,
                                                     const Notices& notices) {
-  const auto is_message = [](const Notice& notice) { return notice.kind <= Notice::Kind::kShardMessage; };
-  if (std::ranges::none_of(notices, is_message)) {
+  if (!has_message(notices)) {
     // The forwarding node asks for a receipt of a read only if it expects a short reply, and then relies on getting it.
     const size_t reply_max = (call.spec->flags & kWrite) != 0 ? WriteReceipts::kIdleReplyMax : WriteReceipts::kReplyMax;
     replica_.write_receipts.add_for_noop_write(call.target.node, call.target.id, reply, has_open(), reply_max);

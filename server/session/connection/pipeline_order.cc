@@ -62,10 +62,12 @@ Lane PipelineOrder::lane_of(const OwnedCommand& command) const {
 // their writes share the log. A message has no log entry, so it would leave before an earlier write is durable.
 [[gnu::always_inline]] inline bool PipelineOrder::may_follow(const CommandSpec& spec, const Lane& next) {
   const bool only_sends = (spec.flags & (kSendsMessages | kWrite)) == kSendsMessages;
-  if (only_sends && next.is_local && replies_.oldest() < writes_until_) return false;
+  const bool has_written = replies_.oldest() < writes_until_;
+  if (only_sends && next.is_local && has_written) return false;
   const Lane& lane = current_lane();
-  return is_same_lane(lane, next) && (lane.range == next.range || !lanes_.has_waiting_command(client_.id, lane.range) ||
-                                      CAIRN_PLANTED("local-ranges-pass-waiting-command"));
+  return is_same_lane(lane, next) &&
+         (lane.range == next.range || lanes_.try_change_local_range(client_.id, lane.range, has_written) ||
+          CAIRN_PLANTED("local-ranges-pass-waiting-command"));
 }
 
 bool PipelineOrder::try_start_in_lane(const CommandSpec& spec, const Way& way, std::string_view key,

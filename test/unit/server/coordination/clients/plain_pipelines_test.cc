@@ -188,24 +188,59 @@ TEST_CASE_METHOD(SpreadKeys, "a message is published only after the writes befor
   CHECK_THAT(receive(subscriber), Catch::Contains("counted"));
 }
 
-TEST_CASE("a single node publishes a message only when the writes before it are durable") {
-  test::TestCluster cluster({.nodes = 0, .founders = 1});
-  test::SlowWriter disk(cluster.h.machine.loop);
-  test::HarnessNode& node = cluster.add_node([&](NodeOptions& options) {
-    options.ranges = 4;
-    cluster.h.writers[options.data_dir] = &disk;
-  });
-  cluster.wait_until_ready();
-  Session &subscriber = cluster.client(node), &publisher = cluster.client(node);
-  CHECK(cluster.ask(publisher, {"MSET", "a", "0", "b", "0"}) == "+OK\r\n");
-  CHECK_THAT(cluster.ask(subscriber, {"SUBSCRIBE", "news"}), Catch::Contains("subscribe"));
+// One node with four ranges, and a disk that the test controls.
+struct NodeWithSlowDisk : test::TestCluster {
+  NodeWithSlowDisk() : TestCluster({.nodes = 0, .founders = 1}) {
+    add_node([this](NodeOptions& options) {
+      options.ranges = 4;
+      h.writers[options.data_dir] = &disk;
+    });
+    wait_until_ready();
+    REQUIRE(ask(*nodes[0], {"MSET", "a", "0", "b", "0"}) == "+OK\r\n");
+    h.run_for(kSecond);
+  }
+  ~NodeWithSlowDisk() { stop_all(); }
+
+  test::SlowWriter disk{h.machine.loop};
+};
+
+TEST_CASE_METHOD(NodeWithSlowDisk, "a single node publishes a message only when the writes before it are durable") {
+  Session &subscriber = client(*nodes[0]), &publisher = client(*nodes[0]);
+  CHECK_THAT(ask(subscriber, {"SUBSCRIBE", "news"}), Catch::Contains("subscribe"));
   const std::string key = GENERATE("{a}job", "{b}job");  // Messages are ordered in the range of `b`.
+  const std::string script = "return redis.call('PUBLISH', 'news', 'written')";
+  const Words publish{"PUBLISH", "news", "written"};
+  Commands pipeline = GENERATE_COPY(Commands{publish}, Commands{{"MULTI"}, publish, {"EXEC"}},
+                                    Commands{{"MULTI"}, {"SET", "b", "1", "NX"}, publish, {"EXEC"}},
+                                    Commands{{"EVAL", script, "1", "b"}}, Commands{{"EVAL", script, "0"}});
+  pipeline.insert(pipeline.begin(), {GENERATE("SET", "SADD"), key, "1"});
+  CAPTURE(pipeline);
   disk.hangs = true;
-  SpreadKeys::send(publisher, {{GENERATE("SET", "SADD"), key, "1"}, {"PUBLISH", "news", "written"}});
-  CHECK(cluster.receive(subscriber, kSecond / 2).empty());
+  send(publisher, pipeline);
+  CHECK(receive(subscriber, kSecond / 2).empty());
   disk.hangs = false;
-  CHECK_THAT(cluster.receive(subscriber), Catch::Contains("written"));
-  cluster.stop_all();
+  CHECK_THAT(receive(subscriber), Catch::Contains("written"));
+}
+
+TEST_CASE_METHOD(NodeWithSlowDisk, "a crash of a single node keeps no write of a pipeline without the earlier ones",
+                 "[local-ranges-tear-pipeline]") {
+  const Words keys = GENERATE(Words{"{a}1", "{b}1", "{c}1", "{d}1"}, Words{"{d}1", "{c}1", "{b}1", "{a}1"});
+  // Another client makes the entries of the turn larger than a usual write of the WAL.
+  Session &pipeline = client(*nodes[0]), &other = client(*nodes[0]);
+  disk.takes = kSecond;
+  for (const std::string& key : keys) send(pipeline, {{"SET", key, "1"}});
+  for (size_t i = 0; i < 6; ++i) send(other, {{"SET", "{b}large" + std::to_string(i), std::string(900'000, 'x')}});
+  h.run_for(kSecond * 3 / 2);
+  disk.hangs = true;
+  stop(*nodes[0]);
+  h.writers.clear();
+  start(*nodes[0]);
+  wait_until_ready();
+  Words found;
+  for (const std::string& key : keys) found.push_back(ask(*nodes[0], {"EXISTS", key}));
+  CAPTURE(found);
+  CHECK(found.front() == ":1\r\n");
+  CHECK(std::ranges::is_sorted(found, std::greater()));
 }
 
 TEST_CASE("after a split, a command that has not run waits for the earlier ones", "[split-reorders-pipeline]") {
