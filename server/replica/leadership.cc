@@ -157,10 +157,12 @@ void Leadership::give_up_pending() {
 
 // Whoever gets a reply may send the next command at once. So the replies leave last.
 void Leadership::end(bool same_term) {
+  // A command whose effects the log has not taken, as during a transfer, runs again and sends its messages then.
+  const bool loses_messages = may_hold_messages() && batches().holds_logged_notices();
   if (same_term) {
-    if (may_hold_messages()) announce_abandoned_messages(replica_);
+    if (loses_messages) announce_abandoned_messages(replica_);
   } else {
-    has_lost_messages_ = has_lost_messages_ || may_hold_messages();
+    has_lost_messages_ = has_lost_messages_ || loses_messages;
     if (!has_lost_messages_) announce_end_of_term(replica_, term_);
   }
   ReplyGate::Leftovers left = gate_.take_replies_at_leadership_end(same_term);

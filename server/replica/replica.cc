@@ -6,6 +6,7 @@
 
 #include "base/plant.h"
 #include "server/commands/import.h"
+#include "server/replica/commit/change_log.h"
 #include "server/replica/commit/move_steps.h"
 #include "server/replica/leadership.h"
 #include "sharding/slot.h"
@@ -93,7 +94,11 @@ void Replica::end_turn(bool gather) {
 
 bool Replica::has_unproposed() const { return leadership_ && leadership_->batches().has_open(); }
 
+// A fenced key expires without an event, because its new keyspace sends that. But before the switch, a key move would
+// copy the deletion, and then neither keyspace would.
 bool Replica::expire_due(size_t keys_max) {
+  if (const ChangeLog* move = applier().change_log(); move != nullptr && move->is_fenced_by(state_.shape.fenced))
+    return false;
   return leadership_ && leadership_->runner().expiry().delete_due_keys(keys_max);
 }
 

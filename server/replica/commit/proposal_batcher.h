@@ -76,6 +76,8 @@ class ProposalBatcher {
   void record_apply_progress(LogIndex index, size_t payload_offset);
   void round_done(uint64_t round);
   bool holds_notices() const { return !outbox_.empty(); }  // They wait for a commit or a read round.
+  // Some of them may belong to a batch that is in the log. Those of the open batch end with it.
+  bool holds_logged_notices() const { return !pending_.empty() || (holds_notices() && outbox_.front().batch <= done_); }
   uint64_t unbegun_round() const { return round_ > closed_round_ ? round_ : 0; }  // 0: no read has opened one.
   // Runs the task once a quorum has confirmed that this node still leads now. Requires: begin_turn() was called.
   void after_round(Task task) { after_round_.emplace_back(open_round(), std::move(task)); }

@@ -2,6 +2,8 @@
 // Redis.
 #include <catch2/catch.hpp>
 
+#include "server/cluster/state/key_move.h"
+#include "test/support/quiet_range.h"
 #include "test/support/test_cluster.h"
 
 namespace cairn::server {
@@ -145,6 +147,48 @@ TEST_CASE_METHOD(Listening, "the listeners of a node that is cut off are forgott
   h.cut.clear();
   h.run_for(2 * kSecond);
   CHECK(ask(asking, {"PUBSUB", "NUMSUB", "c"}).ends_with(":2\r\n"));
+}
+
+TEST_CASE_METHOD(Listening, "a long script that ends during a leader transfer closes no subscriber") {
+  REQUIRE(ask(home, {"CONFIG", "SET", "notify-keyspace-events", "K$"}) == "+OK\r\n");
+  Session &listener = client(far), &writer = client(home);
+  ask(listener, {"SUBSCRIBE", "__keyspace@0__:"});
+  h.background_hangs = true;
+  send(writer, {test::QuietRange::long_script("return redis.call('INCR', KEYS[1])", "")});
+  h.run_for(kSecond / 2);
+  h.frame_delay = 20 * kMillisecond;
+  Replica& replica = *home.node->replicas().at(range_of(""));
+  home.node->data_plane().transfer_leadership(replica, near.node->identity().node);
+  h.run_for(kMillisecond);
+  REQUIRE_FALSE(replica.core().may_propose());
+  h.background_hangs = false;
+  CHECK(receive(writer) == ":1\r\n");
+  h.run_for(5 * kSecond);
+  CHECK_FALSE(listener.wants_close());
+  CHECK(take(listener) == test::request({"message", "__keyspace@0__:", "incrby"}));
+}
+
+TEST_CASE_METHOD(test::QuietRange, "each key that expires during a conversion sends one event") {
+  create_keyspace({.strategy = {}, .number = 20});
+  Session &listener = client(follower()), &writer = client(leader());
+  REQUIRE(ask(writer, {"CONFIG", "SET", "notify-keyspace-events", "Ex"}) == "+OK\r\n");
+  ask(listener, {"SUBSCRIBE", "__keyevent@20__:expired"});
+  Commands writes{{"SELECT", "20"}};
+  Words expected;
+  for (int ms = 1000; ms < 11'000; ms += 20) {
+    writes.push_back({"SET", std::to_string(ms), "v", "PX", std::to_string(ms)});
+    expected.push_back(test::request({"message", "__keyevent@20__:expired", std::to_string(ms)}));
+  }
+  REQUIRE(last_reply(writer, writes) == "+OK\r\n");
+  h.run_for(kSecond);
+  h.frame_delay = GENERATE(20, 30, 40) * kMillisecond;
+  KeyMoveOrder conversion{.converts = true, .max_pause_ms = 3000};
+  conversion.keyspace = KeyspaceRecord{.strategy = {}, .name = "other", .ranges = 3}.encode();
+  order({.kind = Request::Kind::kBeginKeyMove, .serial = 1, .text = conversion.encode()});
+  wait([&] { return first_running().directory().key_moves().switches == 1; }, "the switch", 9 * kSecond);
+  h.run_for(12 * kSecond);
+  CHECK_THAT(replies(listener, expected.size()), Catch::UnorderedEquals(expected));
+  CHECK_FALSE(listener.wants_close());
 }
 
 TEST_CASE_METHOD(Listening, "a node that stays cut off closes its subscribers, but not Sentinel's or a cache's") {
