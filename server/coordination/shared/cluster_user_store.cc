@@ -34,6 +34,13 @@ std::vector<NodeId> members_that_may_run(const Directory& directory) {
   return members;
 }
 
+// A password in this node's file does not protect the others. One that has not reported a password may have none.
+acl::NodeLocks weakest_locks_of_members(const NodeState& node, acl::NodeLocks own) {
+  const auto may_be_open = [&](NodeId id) { return id != node.identity.node && !node.peers_with_login.contains(id); };
+  if (std::ranges::any_of(members_that_may_run(node.directory), may_be_open)) own.requirepass.clear();
+  return own;
+}
+
 // After an error, a client sends the change that closes the cluster again, perhaps with another password. That must not
 // get a better reply.
 bool may_repeat_closing_change(const acl::UserTable& before, const acl::UserTable& after) {
@@ -132,7 +139,8 @@ void ClusterUserStore::edit_user_table(Edit edit, ReplyDone done, const acl::Int
     const acl::UserTable before = acl::UserTable::decode(present, hub_.users.table().get());
     CAIRN_TRY(const acl::UserTable table, edited_user_table(before, edit, intent));
     const OpenNodes recorded = open_nodes();
-    if (acl::begins_to_require_login({before, hub_.users.locks}, {table, hub_.users.locks})) {
+    const acl::NodeLocks weakest = weakest_locks_of_members(node_, hub_.users.locks);
+    if (acl::begins_to_require_login({before, weakest}, {table, weakest})) {
       attempt->open = {table.version(), members_that_may_run(node_.directory)};
       attempt->must_record_first = recorded != attempt->open;
       if (attempt->must_record_first) return Error{ErrorCode::kUnavailable, "ERR the open nodes are not recorded"};

@@ -133,6 +133,18 @@ TEST_CASE_METHOD(
   }
 }
 
+TEST_CASE_METHOD(NodesWithoutUsers, "a password in the file of the asked node does not vouch for an isolated node") {
+  const bool third_has_password = GENERATE(false, true);
+  first.node->data_plane().router().hub().users.locks.requirepass = "of-the-file";
+  for (HarnessNode* node : nodes)
+    node->node->report_config({.clients_need_login = node != &third || third_has_password});
+  h.run_for(kSecond);
+  cut_off(third);
+  h.run_for(5 * kSecond);
+  CHECK_THAT(ask(first, {"ACL", "SETUSER", "default", "resetpass", ">secret"}),
+             Catch::StartsWith(third_has_password ? "+OK" : "-INDETERMINATE the change is stored"));
+}
+
 TEST_CASE_METHOD(NodesWithoutUsers, "the status names an unreachable node that has not confirmed the current users") {
   cut_off(third);
   h.run_for(5 * kSecond);
