@@ -277,9 +277,20 @@ void CommandRunner::evaluate_waiting_command(WaitingCommand& waiting) {
   if (waiting.waits_for == WaitsFor::kNothing) remove_command_and_run_next(waiting);
 }
 
+namespace {
+// A leader whose flushes fail hands its range over within two seconds, and the log keeps its writes meanwhile. So it
+// refuses none during the first retries of the flush, which take three seconds.
+bool may_hand_over_soon(const ReplicaState& replica) {
+  constexpr uint32_t kFailuresBeforeRefusal = 3;
+  if (replica.core().configuration().voters.size() == 1) return false;
+  const storage::TabletHealth health = replica.tablet.stats().health;
+  return health.condition == storage::TabletCondition::kReadOnly && health.failures < kFailuresBeforeRefusal;
+}
+}  // namespace
+
 StorageRefusal storage_refusal(const ReplicaState& replica) {
   if (!replica.admission.has_room()) return StorageRefusal::kOwnDisk;
-  if (!replica.tablet.writable()) return StorageRefusal::kUnwritable;
+  if (!replica.tablet.writable() && !may_hand_over_soon(replica)) return StorageRefusal::kUnwritable;
   return replica.copies_full ? StorageRefusal::kOtherDisks : StorageRefusal::kNone;
 }
 

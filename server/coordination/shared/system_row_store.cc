@@ -26,6 +26,9 @@ constexpr Duration kAppliedLook = kMillisecond;
 constexpr Duration kFillPause = 50 * kMillisecond;
 constexpr Duration kRequestRetryPause = 5 * kMillisecond;
 constexpr int kConflictsMax = 100;
+// Between distant nodes, a change can lose against those of other clients for seconds, although nothing is wrong with
+// the cluster. So this much of each lost try does not count as a wait for other nodes.
+constexpr Duration kHealthyTry = kSecond;
 constexpr std::string_view kSystemUnreachable =
     "-CLUSTERDOWN the leader of the system range cannot be asked; the command was not applied\r\n";
 
@@ -182,24 +185,34 @@ void SystemRowStore::create_keyspace_with_retries(uint32_t number, Instant deadl
       });
 }
 
-ReplyDone SystemRowStore::with_wait_counted(ReplyDone done) {
+SystemRowStore::WaitStart SystemRowStore::count_wait_until(ReplyDone& done) {
   while (!waits_.empty() && waits_.front().expired()) waits_.pop_front();
-  const auto began = std::make_shared<Instant>(loop_.now());
+  WaitStart began = std::make_shared<Instant>(loop_.now());
   waits_.push_back(began);
-  return [began, done = std::move(done)](std::string_view reply) {
+  done = [began, done = std::move(done)](std::string_view reply) {
     *began = kNever;
     done(reply);
   };
+  return began;
 }
 
 Duration SystemRowStore::longest_wait() const {
+  const Instant now = loop_.now();
+  Instant oldest = now;
   for (const std::weak_ptr<Instant>& wait : waits_) {
-    if (const auto began = wait.lock(); began && *began != kNever) return loop_.now() - *began;
+    if (const auto began = wait.lock()) oldest = std::min(oldest, *began);
   }
-  return 0;
+  return now - oldest;
 }
 
-void SystemRowStore::change_value_retrying_conflicts(Name name, Change change, ReplyDone done, int conflicts) {
+void SystemRowStore::change(Name name, Change change, ReplyDone done) {
+  WaitStart began = count_wait_until(done);
+  change_value_retrying_conflicts(name, std::move(change), std::move(done), std::move(began), 0);
+}
+
+void SystemRowStore::change_value_retrying_conflicts(Name name, Change change, ReplyDone done, WaitStart began,
+                                                     int conflicts) {
+  const Instant tried_at = loop_.now();
   catch_up_with_system_leader([=, this](LogIndex index) {
     if (index.value == 0) return done(kSystemUnreachable);
     const std::string_view present = value(name);
@@ -213,14 +226,16 @@ void SystemRowStore::change_value_retrying_conflicts(Name name, Change change, R
       if (reply.starts_with('+')) return await_visible_on_all_nodes(done);
       if (conflicts == kConflictsMax)
         return done("-BUSY too many clients change this at once; nothing was changed\r\n");
-      loop_.run_later([=, this] { change_value_retrying_conflicts(name, change, done, conflicts + 1); });
+      *began += std::min(loop_.now() - tried_at, kHealthyTry);
+      loop_.run_later([=, this] { change_value_retrying_conflicts(name, change, done, began, conflicts + 1); });
     });
   });
 }
 
 void SystemRowStore::submit_to_system_leader(const Request& request, ReplyDone done) {
+  count_wait_until(done);
   const auto answered = [this, everywhere = request.of_keyspace() || request.names_index(),
-                         done = with_wait_counted(std::move(done))](std::string_view reply) {
+                         done = std::move(done)](std::string_view reply) {
     if (reply.starts_with('-')) return done(reply);
     if (everywhere)
       return await_visible_on_all_nodes([done, granted = std::string(reply)](std::string_view) { done(granted); });

@@ -24,15 +24,13 @@ class SystemRowStore final : DataPlanePart, public ClusterWideValues {
   Currency check_freshness_and_renew_lease() override;
   std::string_view value(Name name) const override;
   const FunctionLibraries& libraries() override;
-  void change(Name name, Change change, ReplyDone done) override {
-    change_value_retrying_conflicts(name, std::move(change), with_wait_counted(std::move(done)), 0);
-  }
+  void change(Name name, Change change, ReplyDone done) override;
   void refresh_keyspaces(ReplyDone done) override;
   void create_keyspace_for_database(uint32_t number, ReplyDone done) override;
 
   bool has_lease() const { return loop_.now() < lease_end(); }
-  // For how long the oldest unanswered change or request has been under way. It takes several round trips, and more
-  // after a conflict, so it can be late although each of them was answered in time.
+  // For how long the oldest unanswered change or request has been under way. It takes several round trips, so it
+  // can be late although each of them was answered in time.
   Duration longest_wait() const;
   ImportFenceUpdater& import_watch() { return import_watch_; }
   void reload_settings_from_directory();
@@ -53,13 +51,15 @@ class SystemRowStore final : DataPlanePart, public ClusterWideValues {
   void note_write_level(const CommandCall& call, RangeId range);
 
  private:
-  ReplyDone with_wait_counted(ReplyDone done);
+  using WaitStart = std::shared_ptr<Instant>;
+
+  WaitStart count_wait_until(ReplyDone& done);
   void record_minority_writes(KeyspaceId keyspace);
   // `done` gets the index that was committed and is applied here now. 0: that is not known.
   void catch_up_with_system_leader(std::function<void(LogIndex)> done);
   Instant lease_end() const;
   void renew_lease();
-  void change_value_retrying_conflicts(Name name, Change change, ReplyDone done, int conflicts);
+  void change_value_retrying_conflicts(Name name, Change change, ReplyDone done, WaitStart began, int conflicts);
   void send_request_until_taken(const std::string& request, Instant deadline, const ReplyDone& done);
   void catch_up_for_waiters();
   void create_keyspace_with_retries(uint32_t number, Instant deadline);
@@ -69,7 +69,7 @@ class SystemRowStore final : DataPlanePart, public ClusterWideValues {
   ClusterPubSub& pub_sub_;
   SessionHub& hub_;
   ImportFenceUpdater import_watch_{*this, ranges_, *this, hub_};
-  // When the changes and requests began, the oldest first. One that has ended has expired, or has kNever.
+  // When the changes and requests began. One that has ended has expired, or has kNever.
   std::deque<std::weak_ptr<Instant>> waits_;
   std::vector<std::function<void()>> followers_;
   Instant lease_end_ = 0;

@@ -111,7 +111,8 @@ void LeadershipTransfers::hand_over_if_unhealthy(Instant now) {
   if (state_.full.own && reported.has_room) return;
   std::map<RangeId, Instant> again;
   for (const auto& [id, replica] : data_plane_.replicas()) {
-    const bool must = state_.full.own || !replica->writable();
+    const auto names_range = [id](const auto& part) { return std::ranges::binary_search(part.ranges, id); };
+    const bool must = state_.full.own || (!replica->writable() && std::ranges::any_of(reported.unhealthy, names_range));
     if (!replica->core().may_propose() || (!must && !slow)) continue;
     const auto tried = unhealthy_retry_at_.find(id);
     if (tried != unhealthy_retry_at_.end() && now < tried->second) {

@@ -157,6 +157,24 @@ TEST_CASE("a node with a full disk leads nothing, others take the writes, and it
   c.wait([&] { return advertised(full, {1}); }, "the node to learn of its slots", kSecond);
 }
 
+TEST_CASE("a leader whose flushes fail hands its ranges over, and no client notices") {
+  TestCluster c;
+  HarnessNode& failing = c.leader_of("k");
+  REQUIRE(c.ask(failing, {"SET", "k", "0"}) == "+OK\r\n");
+  c.disk_of(failing).set_policy({.fail = [](storage::FileOp op, const std::string& path) -> std::optional<Error> {
+    if (op == storage::FileOp::kWrite && path.contains(".sst")) return Error{ErrorCode::kIoError, path};
+    return std::nullopt;
+  }});
+  Replica& replica = *failing.node->replicas().at(c.range_of("k"));
+  replica.tablet().flush();
+  c.wait([&] { return !replica.writable(); }, "a flush that fails");
+  for (int count = 1; count <= 500; ++count) {
+    REQUIRE(c.ask(*c.nodes[static_cast<size_t>(count) % 3], {"INCR", "k"}) == ":" + std::to_string(count) + "\r\n");
+    c.h.run_for(20 * kMillisecond);
+  }
+  CHECK_FALSE(replica.leads());
+}
+
 TEST_CASE("with one disk full and another node down, reads go on and writes are refused with the reason") {
   TestCluster c;
   for (int i = 0; i < 30; ++i) REQUIRE(c.ask(*c.nodes[0], {"SET", "k" + std::to_string(i), "v"}) == "+OK\r\n");
@@ -238,15 +256,17 @@ TEST_CASE("a follower without memory for entries learns of a new leader") {
   CHECK(c.ask(stuck, {"STRLEN", "k0"}) == ":2000\r\n");
 }
 
-TEST_CASE("the status tells of a change of metadata that is late, although each of its round trips is in time") {
+TEST_CASE("the status tells of a change of metadata that is late because of slow links, and not for conflicts alone") {
   TestCluster c;
   HarnessNode& node = **std::ranges::find_if(c.nodes, [&](auto* one) { return one != c.find_leader(kSystemRange); });
-  c.h.frame_delay = 50 * kMillisecond;
+  const bool is_slow = GENERATE(false, true);  // Each round trip is in time even then.
+  c.h.frame_delay = (is_slow ? 250 : 50) * kMillisecond;
   // All changes conflict, so only one of them succeeds in each round.
   for (int i = 0; i < 30; ++i) TestCluster::send(c.client(node), {{"ACL", "SETUSER", "user" + std::to_string(i)}});
   c.h.run_for(2 * kSecond);
   CHECK_FALSE(says(node, "forwards_wait"));
-  c.wait([&] { return says(*c.find_leader(kSystemRange), "forwards_wait"); }, "the warning", 2 * kSecond);
+  CHECK(c.h.run_until([&] { return says(*c.find_leader(kSystemRange), "forwards_wait"); }, 8 * kSecond) == is_slow);
+  c.h.frame_delay = 50 * kMillisecond;
   CHECK(c.receive(*c.clients.back().second) == "+OK\r\n");
   c.wait([&] { return !says(node, "forwards_wait"); }, "the end of the warning");
 }
