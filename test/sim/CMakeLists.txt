@@ -120,6 +120,9 @@ cairn_lives(split_beside_workers 6 DEEP FLAGS --mode steady --seeds 1..2 --only 
 # A narrow link looks healthy as soon as a relay carries its load.
 cairn_lives(narrow_link_between_sites 15 DEEP FLAGS --mode stays --seeds 1..4 --fault narrow,wrong-clock --only scope=link
   --only protocol=sites --expect backlog-on-a-narrow-link)
+# A site whose nodes reach only each other, and that only late, must not call itself ready.
+cairn_lives(slow_isolated_site 10 DEEP FLAGS --mode stays --seeds 1..12 --fault stalled,starved --only scope=node
+  --only protocol=sites --only idle=no --expect own-status-under-stalled)
 # A node that loses packets hears of only one of the blocked connections of another node.
 cairn_lives(lossy_node_with_partial_news 6 DEEP FLAGS --mode stays --seeds 1..4 --fault node-channel,lossy --only idle=no
   --expect own-status-under-lossy)

@@ -20,7 +20,10 @@ SiteCount count_in_own_site(const NodeState& state, const ByNode& nodes) {
     const auto record = state.directory.nodes().find(entry.first);
     if (record == state.directory.nodes().end() || record->second.zone != state.options.zone) continue;
     ++count.members;
-    count.reached += state.reaches(entry.first) ? 1 : 0;
+    // A peer that keeps answering late does not make a quorum that clients can use.
+    const bool serves =
+        entry.first == state.identity.node || (state.reaches(entry.first) && !state.liveness.at(entry.first).slow);
+    count.reached += serves ? 1 : 0;
   }
   return count;
 }
