@@ -168,8 +168,16 @@ TEST_CASE_METHOD(Listening, "a long script that ends during a leader transfer cl
   CHECK(take(listener) == test::request({"message", "__keyspace@0__:", "incrby"}));
 }
 
-TEST_CASE_METHOD(test::QuietRange, "each key that expires during a conversion sends one event") {
-  create_keyspace({.strategy = {}, .number = 20});
+struct ZonePerNode : test::QuietRange {
+  ZonePerNode() : QuietRange([](size_t node, NodeOptions& options) { options.zone = std::to_string(node); }) {}
+};
+
+TEST_CASE_METHOD(ZonePerNode, "each key that expires during a conversion sends one event") {
+  // The node that runs the job is distant, so keys expire between the fence and its request for the last changes.
+  test::HarnessNode& distant = *find_leader(kSystemRange);
+  h.distances[distant.options.addresses.peer] = 35 * kMillisecond;
+  create_keyspace({.strategy = {}, .number = 20, .leader_zones = {&distant == nodes[0] ? "1" : "0"}});
+  REQUIRE(&leader() != &distant);
   Session &listener = client(follower()), &writer = client(leader());
   REQUIRE(ask(writer, {"CONFIG", "SET", "notify-keyspace-events", "Ex"}) == "+OK\r\n");
   ask(listener, {"SUBSCRIBE", "__keyevent@20__:expired"});
@@ -180,15 +188,15 @@ TEST_CASE_METHOD(test::QuietRange, "each key that expires during a conversion se
     expected.push_back(test::request({"message", "__keyevent@20__:expired", std::to_string(ms)}));
   }
   REQUIRE(last_reply(writer, writes) == "+OK\r\n");
-  h.run_for(kSecond);
-  h.frame_delay = GENERATE(20, 30, 40) * kMillisecond;
+  h.run_for(kSecond + GENERATE(0, 10, 20, 30, 40) * kMillisecond);
   KeyMoveOrder conversion{.converts = true, .max_pause_ms = 3000};
   conversion.keyspace = KeyspaceRecord{.strategy = {}, .name = "other", .ranges = 3}.encode();
   order({.kind = Request::Kind::kBeginKeyMove, .serial = 1, .text = conversion.encode()});
   wait([&] { return first_running().directory().key_moves().switches == 1; }, "the switch", 9 * kSecond);
   h.run_for(12 * kSecond);
-  CHECK_THAT(replies(listener, expected.size()), Catch::UnorderedEquals(expected));
-  CHECK_FALSE(listener.wants_close());
+  REQUIRE_FALSE(listener.wants_close());
+  const Words events = replies(listener, expected.size());
+  for (const std::string& event : expected) CHECK(std::ranges::count(events, event) == 1);
 }
 
 TEST_CASE_METHOD(Listening, "a node that stays cut off closes its subscribers, but not Sentinel's or a cache's") {
