@@ -37,7 +37,7 @@ bool RangeLanes::tracks_key_uses(KeyspaceId keyspace) const {
 }
 
 // Each range collects the writes of a turn in its own entry, and the entries reach the WAL in any order. A crash must
-// not keep the later write of a connection without the earlier one, so the entries of this turn share one durable
+// not keep the later write of a connection without the earlier one, so these entries share one durable
 // write.
 bool RangeLanes::try_change_local_range(uint64_t session, RangeId range, bool has_written) {
   if (has_waiting_command(session, range)) return false;

@@ -25,17 +25,18 @@ void DataPlane::end_turn() {
   node_.memory->start_queued_work();
   routing_.withdraw_closed_clients();
   coordination_.resolve_blocking_intents();
-  const auto has_work = [this] {
-    return driver_.any_touched() || routing_.has_round() || log().has_open_atomic_records();
+  // The atomic records of pipelines (RangeLanes::try_change_local_range) are complete when all writes are proposed.
+  const auto can_end_atomic_records = [this] {
+    return log().has_open_atomic_records() && !driver_.any_touched() && !driver_.is_gathering();
   };
+  const auto has_work = [&] { return driver_.any_touched() || routing_.has_round() || can_end_atomic_records(); };
   for (coordination_.send_round(); has_work(); coordination_.send_round()) {
     routing_.send_round();
     driver_.process_scheduled_replicas();
     range_store_.end_turn();
     // Appends leave before the own write starts: peers' disks work at the same time as ours.
     sender_.flush();
-    // A replica with more work may have writes that belong to the atomic records (RangeLanes::try_change_local_range).
-    driver_.any_touched() ? log().flush() : log().end_atomic_records();
+    can_end_atomic_records() ? log().end_atomic_records() : log().flush();
   }
   coordination_.end_turn();
   range_store_.end_turn();

@@ -30,6 +30,7 @@ class ReplicaDriver final : DataPlanePart, public ReplicaHost {
         read_rounds_(part, store) {}
 
   bool any_touched() const { return !touched_.empty() || read_rounds_.has_unsent(); }
+  bool is_gathering() const { return !gathering_.empty(); }  // Writes stay unproposed until the log's write has ended.
   // Lets each replica that has had work in this iteration of the event loop propose, send and answer.
   void process_scheduled_replicas();
   void arm_deadline_timer();

@@ -1,6 +1,7 @@
 // The commands of a plain client take effect in the order of its connection, whatever their ranges.
 #include <catch2/catch.hpp>
 
+#include "storage/log/shared_log.h"
 #include "test/support/quiet_range.h"
 #include "test/support/session_harness.h"
 #include "test/support/slow_writer.h"
@@ -228,7 +229,16 @@ TEST_CASE_METHOD(NodeWithSlowDisk, "a crash of a single node keeps no write of a
   // Another client makes the entries of the turn larger than a usual write of the WAL.
   Session &pipeline = client(*nodes[0]), &other = client(*nodes[0]);
   disk.takes = kSecond;
-  for (const std::string& key : keys) send(pipeline, {{"SET", key, "1"}});
+  // While the WAL is busy, the ranges gather their writes over several turns.
+  if (GENERATE(false, true)) {
+    send(client(*nodes[0]), {{"SET", "a", "1"}});
+    h.run_for(kSecond * 9 / 10);
+  }
+  const bool takes_turns = GENERATE(false, true);
+  for (const std::string& key : keys) {
+    if (takes_turns && nodes[0]->node->data_plane().log().writing()) h.step();
+    send(pipeline, {{"SET", key, "1"}});
+  }
   for (size_t i = 0; i < 6; ++i) send(other, {{"SET", "{b}large" + std::to_string(i), std::string(900'000, 'x')}});
   h.run_for(kSecond * 3 / 2);
   disk.hangs = true;
