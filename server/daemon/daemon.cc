@@ -635,6 +635,7 @@ class Daemon {
     if (!users.loaded()) return;  // The others would be told that this node lets everybody in.
     ConfigFacts facts{live_.own_settings(),
                       !acl::lets_anybody_do_everything(*users.table(), node_.admin().has_password())};
+    facts.has_admin_token = users.locks.admin_token;
     secrets.add_to(facts);
     node_.report_config(std::move(facts));
   }

@@ -77,7 +77,11 @@ struct NodeState final : consensus::LivenessView {
   // For each peer that has reported its health, the ranges whose replicas there have lost their rows.
   std::map<NodeId, std::set<RangeId>> damaged_copies;
   std::map<NodeId, uint64_t> users_versions;  // The version of each peer's user table, as the peer has reported it.
-  std::set<NodeId> peers_with_login;          // Their last reports say that their clients need a login.
+  // What keeps strangers out of each peer, as it has last reported.
+  struct PeerLocks {
+    bool clients_need_login = false, has_admin_token = false;
+  };
+  std::map<NodeId, PeerLocks> peer_locks;
 
   bool is_member() const { return identity.node.value != 0; }
   // The level in force. It is 0 until the node is a member.

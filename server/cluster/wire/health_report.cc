@@ -123,7 +123,7 @@ void fields(auto& io, HealthReport::Wait& wait) { io(wait.range, wait.source); }
 void fields(auto& io, OwnSetting& setting) { io(setting.key, setting.value, setting.origin); }
 void fields(auto& io, ConfigFacts& f) {
   io(f.own_settings, as_fixed(f.clients_need_login), as_fixed(f.peers_need_secret), f.generated.id, f.generated.holders,
-     f.generated.secret);
+     f.generated.secret, as_fixed(f.has_admin_token));
 }
 
 void fields(auto& io, HealthReport& report) {

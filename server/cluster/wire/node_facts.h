@@ -107,6 +107,7 @@ struct ConfigFacts {
   bool clients_need_login = false;
   bool peers_need_secret = false;
   SecretFacts generated = {};
+  bool has_admin_token = false;
   friend bool operator==(const ConfigFacts&, const ConfigFacts&) = default;
 };
 

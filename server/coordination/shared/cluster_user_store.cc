@@ -34,11 +34,16 @@ std::vector<NodeId> members_that_may_run(const Directory& directory) {
   return members;
 }
 
-// A password in this node's file does not protect the others. One that has not reported a password may have none.
-acl::NodeLocks weakest_locks_of_members(const NodeState& node, acl::NodeLocks own) {
-  const auto may_be_open = [&](NodeId id) { return id != node.identity.node && !node.peers_with_login.contains(id); };
-  if (std::ranges::any_of(members_that_may_run(node.directory), may_be_open)) own.requirepass.clear();
-  return own;
+// A password or token in this node's file does not protect the others. One that has not reported any may have none.
+acl::NodeLocks weakest_locks_of_members(const NodeState& node, acl::NodeLocks locks) {
+  for (const NodeId id : members_that_may_run(node.directory)) {
+    if (id == node.identity.node) continue;
+    const auto reported = node.peer_locks.find(id);
+    const NodeState::PeerLocks peer = reported != node.peer_locks.end() ? reported->second : NodeState::PeerLocks();
+    if (!peer.clients_need_login) locks.requirepass.clear();
+    locks.admin_token = locks.admin_token && peer.has_admin_token;
+  }
+  return locks;
 }
 
 // After an error, a client sends the change that closes the cluster again, perhaps with another password. That must not
@@ -231,7 +236,7 @@ void ClusterUserStore::reply_when_nodes_require_login(OpenNodes open, Instant de
       std::vector<uint64_t> ids;
       std::ranges::transform(open.nodes, std::back_inserter(ids), &NodeId::value);
       done(error_reply(fmt::format(
-          "{}, but node {} has not confirmed it. If such a node is running, it still admits everybody: restore its "
+          "{}, but node {} has not confirmed it. If such a node is running, it may still admit everybody: restore its "
           "link, or stop it and remove it from the cluster",
           kLoginUnconfirmed, fmt::join(ids, ", "))));
     });

@@ -338,11 +338,8 @@ void NodeHealthMonitor::on_frame(const PeerIdentity& from, std::string_view fram
     state_.users_versions[from.node] = report->facts->users.version;
     data_plane_.user_store().note_version_of_peer(report->facts->users.version);
   }
-  if (report->config && report->config->clients_need_login) {
-    state_.peers_with_login.insert(from.node);
-  } else {
-    state_.peers_with_login.erase(from.node);
-  }
+  if (const std::optional<ConfigFacts>& config = report->config)
+    state_.peer_locks[from.node] = {config->clients_need_login, config->has_admin_token};
   if (delayed) report->standby.lag_ms += round_trip / kMillisecond;  // The lag may have grown since.
   peer.well = is_healthy_report(*report);
   peer.report = std::move(*report);

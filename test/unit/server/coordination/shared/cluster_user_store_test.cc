@@ -2,6 +2,7 @@
 #include <catch2/catch.hpp>
 
 #include "server/cluster/planner/advice.h"
+#include "server/commands/acl/user_table.h"
 #include "server/coordination/shared/cluster_user_store.h"
 #include "server/session/hub.h"
 #include "test/support/test_cluster.h"
@@ -143,6 +144,25 @@ TEST_CASE_METHOD(NodesWithoutUsers, "a password in the file of the asked node do
   h.run_for(5 * kSecond);
   CHECK_THAT(ask(first, {"ACL", "SETUSER", "default", "resetpass", ">secret"}),
              Catch::StartsWith(third_has_password ? "+OK" : "-INDETERMINATE the change is stored"));
+}
+
+TEST_CASE_METHOD(NodesWithoutUsers, "the admin token of the asked node does not vouch for an isolated node") {
+  const bool third_has_token = GENERATE(false, true);
+  first.node->data_plane().router().hub().users.locks.admin_token = true;
+  for (HarnessNode* node : nodes) node->node->report_config({.has_admin_token = node != &third || third_has_token});
+  REQUIRE(ask(first, {"ACL", "SETUSER", "ada", "on", ">secret"}) == "+OK\r\n");
+  cut_off(third);
+  h.run_for(5 * kSecond);
+  const auto give_role = [](server::acl::UserTable& users) {
+    server::acl::User ada = *users.find("ada");
+    ada.role = server::acl::Role::kAdmin;
+    users.put(std::move(ada));
+    return Result<void>();
+  };
+  std::string reply;
+  first.node->data_plane().user_store().edit_user_table(give_role, [&](std::string_view text) { reply = text; }, {});
+  wait([&] { return !reply.empty(); }, "the reply");
+  CHECK_THAT(reply, Catch::StartsWith(third_has_token ? "+OK" : "-INDETERMINATE the change is stored"));
 }
 
 TEST_CASE_METHOD(NodesWithoutUsers, "the status names an unreachable node that has not confirmed the current users") {
