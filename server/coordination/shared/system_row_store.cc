@@ -26,11 +26,17 @@ constexpr Duration kAppliedLook = kMillisecond;
 constexpr Duration kFillPause = 50 * kMillisecond;
 constexpr Duration kRequestRetryPause = 5 * kMillisecond;
 constexpr int kConflictsMax = 100;
-// Between distant nodes, a change can lose against those of other clients for seconds, although nothing is wrong with
-// the cluster. So this much of each lost try does not count as a wait for other nodes.
-constexpr Duration kHealthyTry = kSecond;
 constexpr std::string_view kSystemUnreachable =
     "-CLUSTERDOWN the leader of the system range cannot be asked; the command was not applied\r\n";
+
+// Between distant nodes, a change can lose against those of other clients for seconds, although nothing is wrong with
+// the cluster. So a lost try does not count as a wait for other nodes if the distance explains its time. A try takes
+// up to five round trips.
+bool is_explained_by_distance(const NodeState& node, Duration lost_try) {
+  constexpr uint64_t kRoundTripsMax = 6;
+  return std::ranges::any_of(node.liveness,
+                             [&](const auto& peer) { return lost_try <= kRoundTripsMax * peer.second.distance; });
+}
 
 bool is_minority(Consistency level, size_t replicas) {
   if (level == Consistency::kTwo || level == Consistency::kThree)
@@ -226,7 +232,7 @@ void SystemRowStore::change_value_retrying_conflicts(Name name, Change change, R
       if (reply.starts_with('+')) return await_visible_on_all_nodes(done);
       if (conflicts == kConflictsMax)
         return done("-BUSY too many clients change this at once; nothing was changed\r\n");
-      *began += std::min(loop_.now() - tried_at, kHealthyTry);
+      if (const Duration took = loop_.now() - tried_at; is_explained_by_distance(node_, took)) *began += took;
       loop_.run_later([=, this] { change_value_retrying_conflicts(name, change, done, began, conflicts + 1); });
     });
   });

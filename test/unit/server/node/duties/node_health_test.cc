@@ -256,19 +256,30 @@ TEST_CASE("a follower without memory for entries learns of a new leader") {
   CHECK(c.ask(stuck, {"STRLEN", "k0"}) == ":2000\r\n");
 }
 
-TEST_CASE("the status tells of a change of metadata that is late because of slow links, and not for conflicts alone") {
+TEST_CASE("the status tells of a change of metadata that is late, although each of its round trips is in time") {
   TestCluster c;
   HarnessNode& node = **std::ranges::find_if(c.nodes, [&](auto* one) { return one != c.find_leader(kSystemRange); });
-  const bool is_slow = GENERATE(false, true);  // Each round trip is in time even then.
-  c.h.frame_delay = (is_slow ? 250 : 50) * kMillisecond;
+  c.h.frame_delay = 50 * kMillisecond;
   // All changes conflict, so only one of them succeeds in each round.
   for (int i = 0; i < 30; ++i) TestCluster::send(c.client(node), {{"ACL", "SETUSER", "user" + std::to_string(i)}});
   c.h.run_for(2 * kSecond);
   CHECK_FALSE(says(node, "forwards_wait"));
-  CHECK(c.h.run_until([&] { return says(*c.find_leader(kSystemRange), "forwards_wait"); }, 8 * kSecond) == is_slow);
-  c.h.frame_delay = 50 * kMillisecond;
+  c.wait([&] { return says(*c.find_leader(kSystemRange), "forwards_wait"); }, "the warning", 2 * kSecond);
   CHECK(c.receive(*c.clients.back().second) == "+OK\r\n");
   c.wait([&] { return !says(node, "forwards_wait"); }, "the end of the warning");
+}
+
+TEST_CASE("competing changes of metadata between nodes that have always been distant cause no warning") {
+  TestCluster c({.nodes = 0, .founders = 3});
+  c.h.frame_delay = 50 * kMillisecond;
+  while (c.nodes.size() < 3) c.add_node();
+  c.wait_until_ready();
+  c.h.run_for(3 * kSecond);
+  HarnessNode& node = **std::ranges::find_if(c.nodes, [&](auto* one) { return one != c.find_leader(kSystemRange); });
+  for (int i = 0; i < 30; ++i) TestCluster::send(c.client(node), {{"ACL", "SETUSER", "user" + std::to_string(i)}});
+  CHECK_FALSE(c.h.run_until([&] { return says(node, "forwards_wait"); }, 6 * kSecond));
+  CHECK(TestCluster::take(*c.clients.back().second).empty());
+  CHECK(c.receive(*c.clients.back().second) == "+OK\r\n");
 }
 
 TEST_CASE("the status tells of a leaderless write that waits for its replicas, before it fails") {
