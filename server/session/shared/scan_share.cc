@@ -30,7 +30,8 @@ void ScanShare::follow(const sharding::SlotMap& map, NodeId self, Instant now) {
   std::set<NodeId> masters;
   for (const sharding::SlotOwner& entry : map.owners) masters.insert(entry.owner);
   // SCAN brings no MOVED. So a client that has an earlier map does not learn of a new master, and skips its slots.
-  if (has_sent_map_ && !std::ranges::includes(masters_, masters)) note_scan(version_, now + kIterationMax);
+  if (clients_have_map_ && version_ != 0 && !std::ranges::includes(masters_, masters))
+    note_scan(version_, now + kIterationMax);
   masters_ = std::move(masters);
   version_ = map.version;
   advertised_.clear();
@@ -66,6 +67,7 @@ Notices ScanShare::take_due_notices(Instant now) {
     tell(version_, kIterationMax + kTellScansEvery);  // That includes the pages which will not be told.
     tell_page_at_ = now + kTellScansEvery;
   }
+  if (clients_have_map_ && std::exchange(told_of_map_in_, version_) != version_) tell(version_, 0);
   forget_ended_scans(now);
   if (!scans_.empty() && scans_.begin()->first < version_ && now >= repeat_at_) {
     tell(scans_.begin()->first, scans_.begin()->second - now);
@@ -77,6 +79,7 @@ Notices ScanShare::take_due_notices(Instant now) {
 // A repeated notice has aged on its way. If it prolonged the scan by that time, the nodes would keep each other's scans
 // alive.
 void ScanShare::hear(const Notice& notice, Instant now) {
+  clients_have_map_ = true;
   const Duration left = std::min(notice.sender, (kIterationMax + kTellScansEvery) / kMillisecond) * kMillisecond;
   if (left > kIterationMax || !scans_.contains(notice.number)) note_scan(notice.number, now + left);
 }

@@ -23,7 +23,7 @@ class ScanShare {
   static bool contains(const Slots& slots, uint16_t slot);
 
   void follow(const sharding::SlotMap& map, NodeId self, Instant now);
-  void note_map_sent() { has_sent_map_ = true; }  // A client has asked this node for the slot map.
+  void note_map_sent() { clients_have_map_ = true; }  // A client has asked this node for the slot map.
   const Slots& advertised() const { return advertised_; }
 
   // Notes that this node serves a page now, and returns the slots to cover.
@@ -41,7 +41,9 @@ class ScanShare {
   uint64_t version_ = 0;
   Slots advertised_;
   std::set<NodeId> masters_;
-  bool has_sent_map_ = false;
+  // Some node has sent the slot map to a client. All nodes learn that, because the one that has sent it may restart.
+  bool clients_have_map_ = false;
+  uint64_t told_of_map_in_ = 0;  // The version under which this node has last told the others of that.
   // For each stretch that this node has or may have had, the last version of the slot map that gave it to this node.
   std::map<Slots::value_type, uint64_t> held_;
   std::map<uint64_t, Instant> scans_;  // For each version, until when an iteration that has used it may go on.

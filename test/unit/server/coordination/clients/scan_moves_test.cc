@@ -120,6 +120,12 @@ TEST_CASE_METHOD(ScanningMasters, "a cluster client gets each key once if slots 
 TEST_CASE_METHOD(ScanningMasters, "a cluster client whose map lacks a new master gets that one's keys too") {
   gather_slots_on(*nodes[0]);
   REQUIRE_THAT(ask(master(2), {"CLUSTER", "SLOTS"}), Catch::StartsWith("*"));
+  if (GENERATE(false, true)) {
+    h.run_for(kSecond);
+    restart(*nodes[2]);
+    wait_until_ready();
+    h.run_for(2 * kSecond);
+  }
   gather_slots_on(*nodes[1]);
   scan_to_end(master(0));
   CHECK(unseen() == 0);
