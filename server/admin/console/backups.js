@@ -1,6 +1,7 @@
 // The backups in a store, its schedule, and the job that runs.
 import { askJson, explained, reason } from "./api.js";
-import { $, action, fillTable, holding, make, meter } from "./page.js";
+import { $, action, holding, make, meter } from "./page.js";
+import { fillTable } from "./tables.js";
 import { count, sentence, sizeText } from "./text.js";
 
 let listed = ""; // A listing costs requests to the store, so it is made only when a job has ended.

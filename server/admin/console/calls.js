@@ -1,6 +1,7 @@
 // Calls and latency by command, of one node or of all together.
 import { askJson, reason } from "./api.js";
-import { $, fillTable, holding, make, meter, nodeLabel, offerNodes, state } from "./page.js";
+import { $, holding, make, meter, nodeLabel, offerNodes, state } from "./page.js";
+import { fillTable } from "./tables.js";
 import { plain, seconds, short } from "./text.js";
 
 const RATE_SPAN_MS = 1000; // A rate over a shorter time would be chance.

@@ -2,7 +2,8 @@
 // change those of the cluster.
 import { askJson, explained } from "./api.js";
 import { askFor } from "./asker.js";
-import { $, action, fillTable, holding, make, offerNodes, pathOn, state } from "./page.js";
+import { $, action, holding, make, offerNodes, pathOn, state } from "./page.js";
+import { fillTable } from "./tables.js";
 import { count, exactSize } from "./text.js";
 
 let settings = []; // These belong to the chosen node.
@@ -84,11 +85,10 @@ function showSettings() {
     : "";
 }
 
-// The table is redrawn only after a change, so that selected text stays selected.
 export async function showConfiguration() {
   const node = chosenNode(),
     answer = await askJson(pathOn(node, "/v1/config"));
-  if (node !== chosenNode() || JSON.stringify(answer) === JSON.stringify(settings)) return;
+  if (node !== chosenNode()) return;
   settings = answer;
   showSettings();
 }

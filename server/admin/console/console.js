@@ -17,6 +17,7 @@ import { showNodes } from "/console/nodes.js";
 import { showBackupsAtAGlance, showGlance, showNodesAtAGlance } from "/console/overview.js";
 import { $, showConnection, state } from "/console/page.js";
 import { leaderships, loadRanges, rangeButtons, showRanges } from "/console/ranges.js";
+import { redraw } from "/console/redraw.js";
 import { resourcesFailed, showResources, showSlow } from "/console/resources.js";
 import { showRing } from "/console/ring.js";
 import { offerSeries } from "/console/series.js";
@@ -127,7 +128,7 @@ async function askRange() {
   if (range.id !== view.range) return;
   $("range-bounds").textContent = (range.slots && range.keyspace === "default" ? "slots " : "") + boundsText(range);
   $("range-bounds").title = boundsText(range, true);
-  $("range-tools").replaceChildren(rangeButtons(range));
+  redraw($("range-tools"), rangeButtons(range));
 }
 
 async function askInside() {

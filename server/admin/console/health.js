@@ -3,6 +3,7 @@ import { access, explained, isMixed, isSilence } from "./api.js";
 import { consoleUrl } from "./addresses.js";
 import { consoleLink } from "./nodes.js";
 import { $, holding, informativeName, linkTo, make, nodeLabel, nodeName, state, withCode } from "./page.js";
+import { redraw } from "./redraw.js";
 import { count, sentence, timeOfDay } from "./text.js";
 
 const lastVerdict = { node: 0, at: 0 };
@@ -24,7 +25,7 @@ function blamedText({ nodes, node_names: names = [] }) {
 export function showHealth(cluster) {
   Object.assign(lastVerdict, { node: cluster.node, at: Date.now() });
   $("health").className = "health " + cluster.status;
-  $("others").replaceChildren();
+  redraw($("others"));
   const nodes = cluster.nodes,
     copies = cluster.copies;
   const text = { ok: "Healthy", degraded: "Needs attention", failing: "Outage: some keys take no writes" };
@@ -46,7 +47,8 @@ export function showHealth(cluster) {
     `${nodes.reachable} of ${count(nodes.total, "node")} reachable, ` +
     `${count(copies.ranges, "range")}${replicasText(cluster)}. ${spare}`;
   if (cluster.status !== "ok") $("verdict-more").append(" ", troubleshootingLink);
-  $("messages").replaceChildren(
+  redraw(
+    $("messages"),
     ...[...cluster.messages, ...cluster.notes].map((m) => {
       const item = make("li", m.severity);
       item.append(make("b", "", sentence(m.text)), withCode(m.hint + blamedText(m)));
@@ -93,13 +95,13 @@ export function showGone(error) {
     `The figures below are from ${timeOfDay(lastVerdict.at)}. This page keeps asking.`,
     ...(others.length ? [`Another node may know how the cluster is${access.token ? ", after a new login" : ""}:`] : []),
   ].join(" ");
-  // Nothing is replaced without need: a link keeps its focus, and a screen reader says the verdict once.
+  // A screen reader must say the verdict only once.
   if ($("verdict-more").textContent === more) return;
   $("health").className = "health failing gone";
   $("verdict").textContent = verdict;
   $("verdict-more").textContent = more;
-  $("messages").replaceChildren();
-  $("others").replaceChildren(...others.map(otherNode));
+  redraw($("messages"));
+  redraw($("others"), ...others.map(otherNode));
   aimAtView();
   document.title = "● Cairn · " + verdict.toLowerCase();
 }

@@ -2,6 +2,7 @@
 import { askJson } from "./api.js";
 import { drawChart } from "./chart.js";
 import { $, colour, drawn, holding, make, nodeLabel, nodeName, state } from "./page.js";
+import { redraw } from "./redraw.js";
 import { bytes, count, seconds, short, timeOfDay } from "./text.js";
 
 const SPANS_S = { "5m": 300, "1h": 3600, "24h": 86400 };
@@ -137,9 +138,9 @@ class Charts {
         : latest === null
           ? "waiting for the first samples"
           : this.young || "";
-    if (this.byNode) $("nodes-legend").replaceChildren(...nodes.map((node) => holding("li", "", nodeName(node))));
+    if (this.byNode) redraw($("nodes-legend"), ...nodes.map((node) => holding("li", "", nodeName(node))));
     for (const { kind, values, svg } of this.tiles) {
-      values.replaceChildren(...(this.byNode ? nodeValues(kind, point) : clusterValues(kind, point)));
+      redraw(values, ...(this.byNode ? nodeValues(kind, point) : clusterValues(kind, point)));
       drawChart(
         svg,
         time,

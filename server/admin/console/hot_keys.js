@@ -2,7 +2,9 @@
 import { askJson, explained } from "./api.js";
 import { encodedOf } from "./bytes.js";
 import { keyAddress, keyLabel } from "./keys.js";
-import { $, fillTable, holding, linkTo, make, meter, nodeLabel, nodeName } from "./page.js";
+import { $, holding, linkTo, make, meter, nodeLabel, nodeName } from "./page.js";
+import { keyed } from "./redraw.js";
+import { fillTable } from "./tables.js";
 import { count, short } from "./text.js";
 
 const KEYS_SHOWN = 20;
@@ -33,7 +35,7 @@ export async function showHotKeys() {
   const { window_seconds: seconds, keys, missing_nodes: missing } = await askJson("/v1/hot-keys?limit=" + KEYS_SHOWN);
   const period = "the last " + count(seconds, "second");
   $("n-hot-keys").textContent = "estimated from a sample of the commands in " + period;
-  fillTable("hot-keys-table", keys.map(hotKeyRow));
+  fillTable("hot-keys-table", keys.map((hot) => keyed(`${hot.keyspace} ${encodedOf(hot, "key")}`, hotKeyRow(hot))));
   showNote(
     keys.length
       ? ""

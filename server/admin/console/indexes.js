@@ -1,6 +1,7 @@
 // The secondary indexes, and a query that shows which ranges it has asked.
 import { askJson, explained, reason } from "./api.js";
-import { $, fillTable, holding, make } from "./page.js";
+import { $, holding, make } from "./page.js";
+import { fillTable } from "./tables.js";
 import { count, plain, sentence, textOf } from "./text.js";
 
 const SCOPES = { local: "local", global: "global", async: "global, async" };

@@ -2,6 +2,7 @@
 import { askJson, explained } from "./api.js";
 import { bytesElement, encodedOf } from "./bytes.js";
 import { $, holding, linkTo, make } from "./page.js";
+import { redraw } from "./redraw.js";
 import { count, plain } from "./text.js";
 
 // A count may have to pass every key. It pauses after a few requests, and goes on to the end only if the user asks.
@@ -18,7 +19,7 @@ function showGroups({ request, groups, keys, inOthers, next, addressOf }) {
   const item = ([prefix, number]) =>
     holding("li", "", linkTo(addressOf(prefix), bytesElement(prefix), make("b", "", plain.format(number))));
   $("groups-card").hidden = !request.separator;
-  $("groups").replaceChildren(...largest.slice(0, GROUPS_SHOWN).map(item));
+  redraw($("groups"), ...largest.slice(0, GROUPS_SHOWN).map(item));
   $("n-groups").textContent = [
     count(largest.length, "prefix", "prefixes") + (next === null ? "" : " so far"),
     ...(unshown ? [count(unshown, "key") + " in groups that are not shown"] : []),

@@ -3,7 +3,8 @@
 import { askJson, explained } from "./api.js";
 import { bytesElement, compareBytes, encodedOf, encodeTyped, typedOf } from "./bytes.js";
 import { countKeys, forgetCount } from "./key_counts.js";
-import { $, fillTable, holding, linkTo, make, markSorting, offerKeyspaces, sortOnClick, state } from "./page.js";
+import { $, holding, linkTo, make, offerKeyspaces, state } from "./page.js";
+import { fillTable, markSorting, sortOnClick } from "./tables.js";
 import { age, count, sizeText } from "./text.js";
 import { closeValue, openValue } from "./value.js";
 

@@ -3,7 +3,9 @@ import { ask, processOf } from "./api.js";
 import { confirmFirst } from "./asker.js";
 import { countKeyspaces, keyCountCell, sizeCell } from "./keyspace_contents.js";
 import { durabilityName, editKeyspace } from "./keyspace_form.js";
-import { $, action, fillTable, holding, isConvergent, linkTo, make, offerKeyspaces, state, withCode } from "./page.js";
+import { $, action, holding, isConvergent, linkTo, make, offerKeyspaces, state, withCode } from "./page.js";
+import { keyed, redraw } from "./redraw.js";
+import { fillTable } from "./tables.js";
 import { count, plain, seconds, sentence, short, sizeText } from "./text.js";
 
 let before = null; // the figures of the last turn
@@ -104,11 +106,8 @@ export function showKeyspaces(keyspaces) {
   const ranges = keyspaces.reduce((sum, k) => sum + k.ranges, 0);
   $("n-keyspaces").textContent =
     `${count(keyspaces.length, "keyspace")}; with the system range, the cluster has ${plain.format(ranges + 1)} ranges`;
-  fillTable("keyspaces", keyspaces.map(keyspaceRow));
-  const notices = keyspaces.filter((k) => k.writes_blocked).map(blockedNotice);
-  // Unchanged notices stay in place, so that the user can select and copy a command.
-  if (notices.map((notice) => notice.textContent).join("") !== $("blocked-keyspaces").textContent)
-    $("blocked-keyspaces").replaceChildren(...notices);
+  fillTable("keyspaces", keyspaces.map((k) => keyed(k.name, keyspaceRow(k))));
+  redraw($("blocked-keyspaces"), ...keyspaces.filter((k) => k.writes_blocked).map(blockedNotice));
   const fed = keyspaces.filter((k) => k.feed);
   $("feeds-card").hidden = fed.length === 0;
   fillTable("feeds", fed.map(feedRow));

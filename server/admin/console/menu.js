@@ -1,17 +1,15 @@
-// The menu of a table row. The page has one menu outside of all tables, so it stays open while a table is redrawn.
+// The menu of a table row. The page has one menu outside of all tables, which would clip it.
 import { $, action } from "./page.js";
 
 const GAP_PX = 4;
 const menu = $("menu");
 const items = () => [...menu.children].filter((item) => item.checkVisibility());
-
-// The table may have replaced the button since the menu opened.
-const opener = () => [...document.querySelectorAll(".opens-menu")].find((button) => button.ariaLabel === menu.ariaLabel);
+let opener = null;
 
 function closeMenu() {
   if (!menu.matches(":popover-open")) return;
   menu.hidePopover();
-  opener()?.focus({ preventScroll: true });
+  opener.focus({ preventScroll: true });
 }
 
 // The menu opens below its button, or above it if the window ends first.
@@ -19,6 +17,7 @@ function openMenu(button, actions) {
   for (const item of actions) item.role = "menuitem";
   menu.replaceChildren(...actions);
   menu.ariaLabel = button.ariaLabel;
+  opener = button;
   menu.showPopover();
   const box = button.getBoundingClientRect(),
     fitsBelow = box.bottom + GAP_PX + menu.offsetHeight <= innerHeight;
@@ -29,7 +28,7 @@ function openMenu(button, actions) {
 
 // `makeActions` returns the buttons of the menu. It runs when the menu opens.
 export function menuButton(label, makeActions) {
-  const button = action("Actions", label, () => openMenu(button, makeActions()));
+  const button = action("Actions", label, (event) => openMenu(event.currentTarget, makeActions()));
   button.classList.add("opens-menu");
   button.ariaHasPopup = "menu";
   return button;

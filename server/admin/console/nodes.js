@@ -2,6 +2,7 @@
 import { consoleUrl } from "./addresses.js";
 import { buttons, explain } from "./asker.js";
 import { $, colour, holding, make, nameBeside, nodeLabel, state } from "./page.js";
+import { keyed, redraw } from "./redraw.js";
 import { age, bytes, clock, count, short } from "./text.js";
 
 function factLines({ facts, state }) {
@@ -24,7 +25,8 @@ export function consoleLink(node) {
 export function showNodes(nodes, led) {
   const all = nodes.reduce((sum, n) => sum + n.bytes_held, 0),
     share = (node) => (all ? node.bytes_held / all : 0);
-  $("nodes").replaceChildren(
+  redraw(
+    $("nodes"),
     ...nodes.map((node) => {
       const card = make("div", "node" + (node.state === "reachable" ? "" : " down"));
       const name = make("div", "name");
@@ -49,7 +51,7 @@ export function showNodes(nodes, led) {
       for (const [term, value] of facts) list.append(make("dt", "", term), make("dd", "", value));
       list.append(make("dt", "", "Admin"), holding("dd", "", consoleLink(node) ?? node.admin_addr));
       card.append(name, list, nodeButtons(node));
-      return card;
+      return keyed(node.id, card);
     }),
   );
 }

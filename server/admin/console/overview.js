@@ -1,7 +1,9 @@
 // The lower half of the overview: a line for each node, and one for each other page. Nothing here grows with the number
 // of ranges, and the page stays one screen high.
 import { askJson } from "./api.js";
-import { $, fillTable, holding, make, nodeName, state } from "./page.js";
+import { $, holding, make, nodeName, state } from "./page.js";
+import { redraw } from "./redraw.js";
+import { fillTable } from "./tables.js";
 import { age, count, plain, sentence, short, sizeText } from "./text.js";
 
 const NODES_SHOWN = 5,
@@ -46,7 +48,7 @@ export function showNodesAtAGlance(latest = load) {
 }
 
 function say(id, main, detail, tone = "") {
-  $(id).replaceChildren(make("b", tone, main), make("span", "", detail));
+  redraw($(id), make("b", tone, main), make("span", "", detail));
 }
 
 function showRangeCounts({ ranges, leaderless, refusing_writes: refusing, short_of_copies: lacking }) {

@@ -94,7 +94,7 @@ export function action(word, label, act, needs = "operator") {
   const button = make("button", "act", word);
   button.dataset.needs = needs;
   button.setAttribute("aria-label", label);
-  button.addEventListener("click", act);
+  button.onclick = act;
   return button;
 }
 
@@ -102,33 +102,6 @@ export function meter(share) {
   const bar = make("i");
   bar.style.width = (100 * share).toFixed(1) + "%";
   return holding("div", "meter", bar);
-}
-
-// On a narrow screen each cell stands below the name of its column.
-export function fillTable(id, rows) {
-  const names = [...$(id).tHead.rows[0].cells].map((cell) => cell.textContent);
-  for (const row of rows)
-    [...row.cells].forEach((cell, i) => {
-      cell.dataset.name = names[i];
-    });
-  $(id).tBodies[0].replaceChildren(...rows);
-}
-
-// Shows by which column a table is sorted. `direction` is 1 for ascending and -1 for descending.
-export function markSorting(id, [column, direction]) {
-  for (const head of $(id).querySelectorAll("th[data-sort]"))
-    head.ariaSort = head.dataset.sort === column ? (direction > 0 ? "ascending" : "descending") : null;
-}
-
-// A click on a heading sorts by its column, or reverses the order. It sets `table.sort` and calls `redraw`.
-export function sortOnClick(id, table, descendingFirst, redraw) {
-  for (const head of $(id).querySelectorAll("th[data-sort]")) {
-    head.addEventListener("click", () => {
-      const column = head.dataset.sort;
-      table.sort = [column, table.sort[0] === column ? -table.sort[1] : descendingFirst.includes(column) ? -1 : 1];
-      redraw();
-    });
-  }
 }
 
 // With `keep`, a choice stays though its keyspace is gone: commands must not go to another one.

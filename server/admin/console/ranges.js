@@ -2,19 +2,8 @@
 import { ask, askJson, reason } from "./api.js";
 import { actionButtons, buttons } from "./asker.js";
 import { menuButton } from "./menu.js";
-import {
-  $,
-  fillTable,
-  holding,
-  isConvergent,
-  keyspaceNamed,
-  make,
-  markSorting,
-  nodeLabel,
-  nodeName,
-  sortOnClick,
-  state,
-} from "./page.js";
+import { $, holding, isConvergent, keyspaceNamed, make, nodeLabel, nodeName, state } from "./page.js";
+import { fillTable, markSorting, sortOnClick } from "./tables.js";
 import { boundsText, bytes, count, plain, short } from "./text.js";
 
 const ROWS = 50;

@@ -1,7 +1,9 @@
 // The inside of one node: what takes its memory and its disk, and its slow commands.
 import { ask, askJson, reason } from "./api.js";
 import { parseMetrics, total } from "./metrics.js";
-import { $, colour, fillTable, holding, make, nodeLabel, offerNodes, pathOn, state } from "./page.js";
+import { $, colour, holding, make, nodeLabel, offerNodes, pathOn, state } from "./page.js";
+import { redraw } from "./redraw.js";
+import { fillTable } from "./tables.js";
 import { bytes, clock, count, seconds, sentence, sizeText } from "./text.js";
 
 // A bar of parts, and a line for each: [name, bytes, help, warning]. The bar stands for `whole` bytes at least.
@@ -21,7 +23,7 @@ function showParts(id, parts, whole = 1) {
     line.title = help;
     return line;
   });
-  $(id).replaceChildren(bar, ...lines);
+  redraw($(id), bar, ...lines);
 }
 
 function showDisk(metrics) {
@@ -93,7 +95,7 @@ function chosenNode() {
 function forgetResources() {
   for (const id of ["t-memory", "t-disk"]) $(id).textContent = "–";
   for (const id of ["u-memory", "u-disk", "t-memory-sub", "t-disk-sub", "p-memory", "p-disk", "n-slow"])
-    $(id).replaceChildren();
+    redraw($(id));
   $("slow").hidden = true;
 }
 

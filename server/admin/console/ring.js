@@ -1,13 +1,14 @@
 // The ring of consistent hashing: virtual nodes outside, the ranges of a keyspace inside.
 import { askJson } from "./api.js";
 import { $, arc, colour, drawn, holding, make, nodeName, offerKeyspaces, onCircle, state } from "./page.js";
+import { redraw } from "./redraw.js";
 import { plain } from "./text.js";
 
 const RADIUS = 180,
   RANGES_AT = 152,
   NAMED_MAX = 32,
   WALK_MAX = 7;
-const shown = { ring: null, range: null, node: null, drawn: "" };
+const shown = { ring: null, range: null, node: null, followed: "" };
 
 // A virtual node owns the arc that ends at it.
 function drawNodes({ nodes, points }) {
@@ -43,7 +44,7 @@ function drawRanges({ ranges }) {
         drawn("title", {}, "Range " + range.id),
       );
       if (named) mark.append(drawn("text", { x, y, dy: 3.5 }, range.id));
-      mark.addEventListener("click", () => choose({ range: range.id }));
+      mark.onclick = () => choose({ range: range.id });
       return mark;
     });
 }
@@ -105,7 +106,8 @@ function drawRing() {
   const { ring } = shown;
   if (!ring.ranges.some((range) => range.id === shown.range)) shown.range = ring.ranges[0]?.id ?? null;
   const chosen = ring.ranges.find((range) => range.id === shown.range);
-  $("ring-picture").replaceChildren(
+  redraw(
+    $("ring-picture"),
     ...drawNodes(ring),
     ...drawRanges(ring).reverse(),
     drawn("text", { class: "middle", y: -26 }, plain.format(ring.points.length)),
@@ -113,7 +115,8 @@ function drawRing() {
     ...(chosen ? drawWalk(ring, chosen) : []),
   );
   $("n-ring").textContent = `${ring.virtual_nodes} virtual nodes for each node`;
-  $("ring-nodes").replaceChildren(
+  redraw(
+    $("ring-nodes"),
     ...ring.nodes.map(({ node, share }) => {
       const button = holding(
         "button",
@@ -122,15 +125,14 @@ function drawRing() {
         make("span", "count", `${(100 * share).toFixed(1)} % of the ring`),
       );
       button.ariaPressed = String(node === shown.node);
-      button.addEventListener("click", () => choose({ node: node === shown.node ? null : node }));
+      button.onclick = () => choose({ node: node === shown.node ? null : node });
       return holding("li", "", button);
     }),
   );
   $("ring-range").hidden = ring.ranges.length === 0;
-  $("ring-range").replaceChildren(
-    ...ring.ranges.map(({ id }) => new Option("Range " + id, id, false, id === shown.range)),
-  );
-  $("ring-chosen").replaceChildren(...describeRange(chosen));
+  redraw($("ring-range"), ...ring.ranges.map(({ id }) => new Option("Range " + id, id)));
+  $("ring-range").value = shown.range;
+  redraw($("ring-chosen"), ...describeRange(chosen));
   $("ring-rule").textContent = describeRule(ring);
 }
 
@@ -147,9 +149,10 @@ export async function showRing() {
   const key = $("ring-key").value,
     query = "keyspace=" + encodeURIComponent($("ring-keyspace").value) + (key && "&key=" + encodeURIComponent(key));
   const ring = await askJson("/v1/ring?" + query);
-  const picture = JSON.stringify([ring, [...state.order]]);
-  if (ring.keyspace === $("ring-keyspace").value && key === $("ring-key").value && picture !== shown.drawn)
-    choose({ ring, drawn: picture, range: ring.key?.range ?? shown.range });
+  if (ring.keyspace !== $("ring-keyspace").value || key !== $("ring-key").value) return;
+  // The user may look at another range while a key is typed. Only a new key, or a new range for it, takes that back.
+  const followed = `${key} ${ring.key?.range}`;
+  choose({ ring, followed, range: followed === shown.followed ? shown.range : (ring.key?.range ?? shown.range) });
 }
 
 function askAgain() {

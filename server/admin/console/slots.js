@@ -1,6 +1,7 @@
 // Who leads which slots of a keyspace, and where its load is.
 import { $, colour, isConvergent, keyspaceNamed, make, nodeLabel, offerKeyspaces, state } from "./page.js";
 import { leaderships } from "./ranges.js";
+import { redraw } from "./redraw.js";
 import { count, keysText, short } from "./text.js";
 
 // The ranges of the chosen keyspace, in their order. Ordered ones are drawn equally wide.
@@ -18,7 +19,8 @@ const pieceText = (p) => (p.range.keys ? "keys " + keysText(p.range) : `slots ${
 function showPeerSlots(ranges) {
   const users = drawnRanges(ranges),
     silent = users.filter((range) => range.state === "leaderless").length;
-  $("slots").replaceChildren(
+  redraw(
+    $("slots"),
     ...users.map((range) => {
       const bar = make("i", range.state === "leaderless" ? "none" : "peers");
       bar.style.flexGrow = String(range.slots[1] - range.slots[0] + 1);
@@ -46,7 +48,8 @@ function showSlots(ranges) {
     }
     pieces.push({ leader, from: range.slots[0], to: range.slots[1], range });
   }
-  $("slots").replaceChildren(
+  redraw(
+    $("slots"),
     ...pieces.map((p) => {
       const bar = make("i", p.leader === null ? "none" : colour(p.leader));
       bar.style.flexGrow = String(p.to - p.from + 1);
@@ -64,7 +67,8 @@ function showSlots(ranges) {
 }
 
 function showLegend(rows) {
-  $("legend").replaceChildren(
+  redraw(
+    $("legend"),
     ...rows.map(([swatch, text]) => {
       const item = make("li");
       item.append(make("i", swatch), document.createTextNode(text));
@@ -89,7 +93,8 @@ function showHeat(ranges) {
   const density = (p) => p.load / (p.to - p.from + 1),
     most = Math.max(0, ...pieces.map(density));
   const top = Math.max(most, (4 * pieces.reduce((sum, p) => sum + p.load, 0)) / 16384); // an even load stays pale
-  $("heat").replaceChildren(
+  redraw(
+    $("heat"),
     ...pieces.map((p) => {
       const bar = make("i");
       bar.style.flexGrow = String(p.to - p.from + 1);

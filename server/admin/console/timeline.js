@@ -1,6 +1,7 @@
 // The protocol of one range: how far each replica is, and what the replicas have done, in one order.
 import { askJson } from "./api.js";
 import { $, colour, holding, make, nodeName, state } from "./page.js";
+import { redraw } from "./redraw.js";
 import { age, plain, sentence, termText, termWord, timeOfDay } from "./text.js";
 
 const PAUSE_MS = 1000; // a longer one between two events gets a line of its own
@@ -189,7 +190,8 @@ export async function showTimeline(range) {
   const replicaOn = (node) => answer.replicas.find((r) => r.node === node);
   seen.events = new Map(nodes.map((node) => [node, replicaOn(node)?.events ?? seen.events.get(node) ?? []]));
   $("n-events").textContent = answer.consensus + ": the newest steps of each replica, the last at the bottom";
-  $("replicas").replaceChildren(
+  redraw(
+    $("replicas"),
     ...nodes.map((node) => (replicaOn(node) ? replicaCard(replicaOn(node), answer) : silentCard(node))),
   );
   const picture = JSON.stringify([[...seen.events], [...state.order]]);

@@ -1,6 +1,8 @@
 // Transactions across ranges in the whole cluster, and the keys for whose locks commands wait.
 import { askJson, reason } from "./api.js";
-import { $, fillTable, holding, make, meter } from "./page.js";
+import { $, holding, make, meter } from "./page.js";
+import { redraw } from "./redraw.js";
+import { fillTable } from "./tables.js";
 import { age, bytesText, count, plain, seconds, short } from "./text.js";
 
 const RATE_MS = 10000; // other nodes tell their figures only every few seconds
@@ -34,7 +36,8 @@ function showTiles(all) {
   const took = (name) => seconds(all.duration_us[name] / 1e6),
     timed = all.duration_us.count > 0,
     stays = all.oldest_intent_ms > LONG_MS;
-  $("transaction-figures").replaceChildren(
+  redraw(
+    $("transaction-figures"),
     tile(
       "Transactions",
       [rate((f) => f.committed + f.read + f.failed), "/s"],

@@ -2,6 +2,7 @@
 import { ask, askJson, explained } from "./api.js";
 import { explain } from "./asker.js";
 import { $, holding, make, nodeLabel, pathOn, state } from "./page.js";
+import { keyed, redraw } from "./redraw.js";
 import { count, sizeText, timeOfDay } from "./text.js";
 
 const CHANGES_KEPT = 12,
@@ -17,7 +18,8 @@ function showCosts(costs) {
       holding("p", "figure", make("b", "", factor ? factor.toFixed(2) : "–"), make("span", "", unit)),
       make("p", "count", detail),
     );
-  $("costs").replaceChildren(
+  redraw(
+    $("costs"),
     tile(
       "Write amplification",
       costs.write,
@@ -73,11 +75,12 @@ function showLevels(tree) {
     sizeText(tree.memtable_bytes),
     "Writes that are not in tables yet",
   );
-  $("levels").replaceChildren(
+  redraw(
+    $("levels"),
     level("Memtable", "in memory", [memory]),
     ...tree.levels.map((one) => {
       const runs = tree.runs.filter((run) => run.level === one.level),
-        blocks = runs.slice(0, RUNS_DRAWN).map(runBlock);
+        blocks = runs.slice(0, RUNS_DRAWN).map((run) => keyed(run.run, runBlock(run)));
       if (runs.length > RUNS_DRAWN) blocks.push(make("span", "count", `and ${runs.length - RUNS_DRAWN} more`));
       return level("Level " + one.level, `${count(runs.length, "run")}, ${count(one.files, "file")}`, blocks);
     }),

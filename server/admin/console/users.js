@@ -1,7 +1,9 @@
 // The users with their roles and tokens, and what they were denied. Only for admins.
 import { ask, askJson, explained } from "./api.js";
 import { confirmFirst } from "./asker.js";
-import { $, action, fillTable, holding, make, state } from "./page.js";
+import { $, action, holding, make, state } from "./page.js";
+import { keyed } from "./redraw.js";
+import { fillTable } from "./tables.js";
 import { age, count, plain, textOf } from "./text.js";
 
 const DENIALS_SHOWN = 50;
@@ -108,7 +110,7 @@ export async function showUsers() {
   known = users;
   $("n-users").textContent = count(users.length, "user") + ", the same on every node";
   fillTable("users", users.map(userRow));
-  fillTable("tokens", tokens.map(tokenRow));
+  fillTable("tokens", tokens.map((token) => keyed(`${token.user} ${token.name}`, tokenRow(token))));
   $("tokens-card").hidden = tokens.length === 0;
   const { entries, unreachable } = await askJson("/v1/acl/log");
   $("n-denials").textContent =

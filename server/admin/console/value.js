@@ -3,7 +3,8 @@ import { askJson, explained } from "./api.js";
 import { byteCount, bytesElement, encodedOf, hexDump } from "./bytes.js";
 import { isJsonContainer, JSON_START, layOutJson } from "./json_layout.js";
 import { changeExpiry, deleteKey } from "./key_changes.js";
-import { $, fillTable, holding, linkTo, make } from "./page.js";
+import { $, holding, linkTo, make } from "./page.js";
+import { fillTable } from "./tables.js";
 import { age, count, plain, sizeText } from "./text.js";
 
 // `cursors` has the cursor of each page up to the one that shows. Only the request with the newest `turn` counts.
