@@ -7,6 +7,7 @@
 #include <cstdlib>
 #include <iterator>
 #include <ranges>
+#include <set>
 
 #include "base/plant.h"  // quorum.h has a planted bug
 #include "consensus/quorum.h"
@@ -226,7 +227,11 @@ class Summary {
     if (range.id.value != 0) most_copies_ = std::max(most_copies_, std::min(copies.size(), wanted));
     if (heard < needed.to_answer && needed.to_elect != 0 && leads_without_lost_replicas(copies, claim))
       needed = quorum_sizes_of(range.replication, heard);
-    if (heard < needed.to_answer || !is_led(range, claim)) {
+    const bool is_short = heard < needed.to_answer;
+    if (is_short && whole.size() + weak > 0 && has_stand_ins(range, needed) && is_led(range, claim)) {
+      ++served_by_stand_ins_;
+      ++out_.at_risk;
+    } else if (is_short || !is_led(range, claim)) {
       ++out_.leaderless;
       out_.without_writes.push_back(range.id);
       lacks_quorum_ = lacks_quorum_ || needed.to_elect == 0;
@@ -236,7 +241,22 @@ class Summary {
       out_.without_writes.push_back(range.id);
     } else {
       count_critical_nodes(whole, std::max(needed.to_write, needed.to_elect));
+      are_reads_at_risk_ = are_reads_at_risk_ || whole.size() <= needed.to_answer;
     }
+  }
+
+  // With a sloppy quorum, a read takes the replicas that answer, and other nodes complete the quorum of a write. Such a
+  // range serves its clients, so counting it as an outage would lead the operator to a recovery that loses data.
+  bool has_stand_ins(const HealthView::Range& range, const Needed& needed) const {
+    if (!range.replication.sloppy) return false;
+    // Only nodes with a range of the same keyspace stand in. The view knows a keyspace by its settings.
+    std::set<NodeId> able;
+    for (const HealthView::Range& other : view_.ranges) {
+      if (other.replication != range.replication || other.copies != range.copies) continue;
+      able.insert_range(other.members | std::views::filter([this](NodeId node) { return reachable(node); }));
+      if (able.size() >= needed.to_write) return true;
+    }
+    return false;
   }
 
   bool are_linked(NodeId a, NodeId b) const {
@@ -361,6 +381,12 @@ class Summary {
                                      of_ranges(out_.refusing)),
                          hint.empty() ? "`cairnd range list` shows their replicas." : hint, true);
     }
+    if (out_.leaderless == 0 && served_by_stand_ins_ > 0) {
+      add_health_message("no_leader",
+                         fmt::format("{} only a sloppy quorum: commands succeed, but reads may miss recent writes",
+                                     of_ranges(served_by_stand_ins_)),
+                         "Other nodes keep the writes for the absent replicas, and hand them over when those return.");
+    }
   }
 
   void report_nodes() {
@@ -480,11 +506,16 @@ class Summary {
   void report_next_failure() {
     if ((out_.short_of_copies == 0 && !has_cuts_) || out_.decisive.empty()) return;
     const auto worst = std::ranges::max_element(out_.decisive, {}, [](const auto& entry) { return entry.second; });
-    const ViewedNode* node = find(worst->first);
-    if (node == nullptr) return;
-    add_health_message("next_failure",
-                       fmt::format("if {} fails too, {} take no writes", name_of(*node), ranges_text(worst->second)),
-                       "Do not stop it until the other problems are fixed.");
+    if (find(worst->first) == nullptr) return;
+    const std::vector<NodeId> nodes(std::from_range, std::views::keys(out_.decisive));
+    const bool is_even = std::ranges::min(std::views::values(out_.decisive)) == worst->second;
+    add_health_message(
+        "next_failure",
+        fmt::format("if {}{} fails too, {}{} take{} no writes", nodes.size() == 1 ? "" : "one of ",
+                    view_.describe_nodes(nodes), is_even ? "" : "up to ", ranges_text(worst->second),
+                    worst->second == 1 ? "s" : ""),
+        fmt::format("{}Do not stop {} until the other problems are fixed.",
+                    are_reads_at_risk_ ? "Reads would fail too. " : "", nodes.size() == 1 ? "it" : "them"));
   }
 
   // Compares each clock with the median, so that all nodes blame the same wrong clock.
@@ -537,10 +568,12 @@ class Summary {
   const HealthView& view_;
   const bool has_cuts_ = std::ranges::count(view_.faulty_links | std::views::values, Ailment::kBroken) > 0 ||
                          std::ranges::count(view_.nodes, Ailment::kBroken, &ViewedNode::ailment) > 0;
-  std::vector<Claim> claims_;  // What the leader has reported for each of view_.ranges, in the same order.
-  size_t most_wanted_ = 0;     // The highest replication factor among the ranges in `never_made_`.
-  size_t never_made_ = 0;      // ranges with fewer replicas than wanted
-  size_t stranded_ = 0;        // The number of ranges with too few reachable replicas for a membership change.
+  std::vector<Claim> claims_;       // What the leader has reported for each of view_.ranges, in the same order.
+  size_t most_wanted_ = 0;          // The highest replication factor among the ranges in `never_made_`.
+  size_t never_made_ = 0;           // ranges with fewer replicas than wanted
+  size_t stranded_ = 0;             // The number of ranges with too few reachable replicas for a membership change.
+  size_t served_by_stand_ins_ = 0;  // The number of ranges that serve only because their quorum is sloppy.
+  bool are_reads_at_risk_ = false;  // One more failure can stop the reads of some range, and not only its writes.
   bool system_leaderless_ = false;
   // Some replication factor exceeds the number of nodes, either in a cluster that is small by choice or in another.
   bool is_small_by_choice_ = false, lacks_nodes_ = false;
