@@ -6,9 +6,11 @@
 #include <iterator>
 
 #include "base/text.h"
+#include "server/admin/jobs/backup_results.h"
 #include "server/admin/jobs/granted_jobs.h"
 #include "server/admin/local_jobs.h"
 #include "server/admin/node_names.h"
+#include "server/cluster/backups/backup_catalog.h"
 #include "server/node/duties/scrub_scheduler.h"
 #include "server/node/node_admin.h"
 #include "server/resp/messages.h"
@@ -65,6 +67,8 @@ std::optional<Job> find_job(const AdminSources& sources, std::string_view id) {
 }
 
 json job_json(const Directory& directory, const Job& job) {
+  const std::string title =
+      job.kind == Job::Kind::kBackup ? backup_job_title(BackupCatalog::of(directory), job.serial) : "";
   return {{"id", job.id},
           {"kind", to_string(job.kind)},
           {"state", to_string(job.state)},
@@ -72,6 +76,7 @@ json job_json(const Directory& directory, const Job& job) {
           {"node", job.node.value},
           {"node_name", node_name(directory, job.node)},
           {"progress", {{"done", job.done}, {"total", job.total}, {"unit", job.progress_unit()}}},
+          {"title", title.empty() ? job.text : title},
           {"text", job.text},
           {"reason", job.reason.empty() ? json(nullptr) : json(job.reason)},
           {"blocked_by", job.blocked_by}};

@@ -6,6 +6,7 @@
 #include "base/units.h"
 #include "config/node_config.h"
 #include "server/admin/data_routes.h"
+#include "server/admin/jobs/backup_results.h"
 #include "server/admin/local_jobs.h"
 #include "server/admin/routes/backups_json.h"
 #include "server/backup/job/backup_service.h"
@@ -85,6 +86,7 @@ json schedule_json(const std::string& name, BackupCatalog& catalog, uint64_t now
           {"next_ms", chosen(store.next_backup_due_ms())},
           {"overdue", store.overdue(now_ms)},
           {"incomplete", catalog.notes[name].gaps},
+          {"corruption", corruption_of_newest_backup(catalog, name)},
           {"failure", store.failure}};
 }
 

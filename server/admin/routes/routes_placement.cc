@@ -48,6 +48,22 @@ std::optional<Problem> check_placement_request(const Request& request) {
   return std::nullopt;
 }
 
+// Which ranges merge, and where one splits, is decided when the request arrives. A caller who has read a dry run names
+// its effect, so that a change of the cluster in between does not turn his request into another one.
+void submit_if_effect_is(const AdminSources& s, const Request& request, const std::string& expected, bool dry_run,
+                         const AdminDone& done) {
+  s.node->submit_operator_request(request, true, [&s, request, expected, dry_run, done](const std::string& reply) {
+    if (!reply.starts_with('+')) return done(refusal_of(reply, "/v1/ranges"));
+    if (first_line_of(reply) == expected) return submit_request_as_job(s, request, dry_run, done);
+    done(Problem{.status = 409,
+                 .detail = fmt::format("the request now has another effect: {}", first_line_of(reply)),
+                 .hint = "Nothing was changed.",
+                 .field = "effect",
+                 .retryable = false}
+             .reply());
+  });
+}
+
 Route make_placement_route(const AdminSources& s, Operation operation) {
   const bool of_range = operation.path.starts_with("/v1/ranges");
   operation.parameters.push_back({.name = "id",
@@ -55,6 +71,11 @@ Route make_placement_route(const AdminSources& s, Operation operation) {
                                   .help = of_range ? "range id" : "number or name of the node",
                                   .example = "1"});
   operation.parameters.push_back(dry_run_parameter());
+  if (of_range) {
+    operation.parameters.push_back({.name = "effect",
+                                    .help = "the `effect` of a dry run; the request is refused if it now has another",
+                                    .example = "ranges+1+and+2+merge+on+nodes+1,+2,+3"});
+  }
   const auto run = [&s, kind = operation.kind, of_range](const CallPointer& call, const AdminDone& done) {
     const uint64_t id = call->number("id").value_or(0);
     const Request request{.kind = kind,
@@ -66,6 +87,8 @@ Route make_placement_route(const AdminSources& s, Operation operation) {
     if (const auto mistake = check_placement_request(request)) return done(mistake->reply());
     if (const auto refused = problem_if_leaderless_transfer(s.node->directory(), request))
       return done(refused->reply());
+    if (const std::string* effect = call->text("effect"))
+      return submit_if_effect_is(s, request, *effect, is_dry_run(*call), done);
     submit_request_as_job(s, request, is_dry_run(*call), done);
   };
   return {.method = "POST",

@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <map>
+#include <ranges>
 
 #include "server/admin/admin_api.h"
 #include "server/admin/node_names.h"
@@ -94,6 +95,20 @@ json bound_json(const std::string& bound) {
   return key ? json(percent_encode(*key)) : json(nullptr);
 }
 
+// Lists the requests that suit the range's keyspace and bounds. Whether one is granted now, only its dry run tells.
+json range_actions_json(const Directory& directory, RangeId id) {
+  json actions = json::array();
+  const sharding::RangeDescriptor* row = directory.find_range(id);
+  if (row == nullptr) return actions;
+  const bool is_led = !consensus::is_convergent(row->keyspace_id);
+  if (is_led && !row->whole && (is_ordered(row->keyspace_id) || row->first_slot != row->last_slot))
+    actions.push_back("split");
+  if (is_led && directory.range_map().span_behind(*row) != nullptr) actions.push_back("merge");
+  actions.push_back("move");
+  if (is_led) actions.push_back("transfer");
+  return actions;
+}
+
 // As its confirmed leader tells it, or as far as this node knows without one.
 json range_json(const NodeAdmin& node, RangeId id, const std::optional<RangeStatus>& confirmed) {
   json out = {{"id", id.value}, {"keyspace", "system"}, {"slots", nullptr}, {"keys", nullptr}, {"generation", 0}};
@@ -107,6 +122,7 @@ json range_json(const NodeAdmin& node, RangeId id, const std::optional<RangeStat
     }
     out["generation"] = descriptor->second.generation;
   }
+  out["actions"] = range_actions_json(node.directory(), id);
   const RangeFacts* told = node.range_facts(id);
   out["commands_per_s"] = told != nullptr ? told->load : 0;
   const NodeId owner = node.directory().owner(id);
@@ -204,6 +220,20 @@ void one_range(const AdminSources& s, RangeId id, const AdminDone& done) {
 }
 
 bool known(const NodeAdmin& node, RangeId id) { return id == kSystemRange || node.directory().ranges().contains(id); }
+
+// A merge gives its result a new id, so a caller who follows one of the halves learns that id.
+AdminReply unknown_range_reply(const Directory& directory, RangeId id) {
+  Problem problem{
+      .status = 404, .detail = fmt::format("no range {}", id.value), .hint = "/v1/ranges lists them.", .field = "id"};
+  for (const auto& [merged, row] : directory.ranges()) {
+    if (!std::ranges::contains(std::views::keys(row.made_from), id)) continue;
+    problem.hint = fmt::format("It has merged into range {}.", merged.value);
+    AdminReply reply = problem.reply();
+    reply.headers.emplace_back("Link", fmt::format("</v1/ranges/{}>; rel=\"successor-version\"", merged.value));
+    return reply;
+  }
+  return problem.reply();
+}
 
 bool wanted(const RouteCall& call, const json& range) {
   if (const auto node = call.number("node")) {
@@ -310,24 +340,22 @@ void add_range_routes(RouteTable& table, const AdminSources& s) {
                     "A list, or with `key` one object"},
                    {404, kProblemJson, "Problem", "No such keyspace"}},
        .run = [&s](const CallPointer& call, const AdminDone& done) { ranges(s, call, done); }});
-  table.push_back({.method = "GET",
-                   .path = "/v1/ranges/{id}",
-                   .id = "getRange",
-                   .summary = "One range",
-                   .access = Access::kViewer,
-                   .runs_on = RunsOn::kRangeLoop,
-                   .parameters = {{.name = "id", .kind = ParameterKind::kNumber, .help = "range id", .example = "1"}},
-                   .body = {},
-                   .answers = {{200, kJson, "Range", "The range"}, {404, kProblemJson, "Problem", "No such range"}},
-                   .run = [&s](const CallPointer& call, const AdminDone& done) {
-                     const RangeId id{call->number("id").value_or(0)};
-                     if (known(*s.node, id)) return one_range(s, id, done);
-                     done(Problem{.status = 404,
-                                  .detail = fmt::format("no range {}", id.value),
-                                  .hint = "/v1/ranges lists them.",
-                                  .field = "id"}
-                              .reply());
-                   }});
+  table.push_back(
+      {.method = "GET",
+       .path = "/v1/ranges/{id}",
+       .id = "getRange",
+       .summary = "One range",
+       .access = Access::kViewer,
+       .runs_on = RunsOn::kRangeLoop,
+       .parameters = {{.name = "id", .kind = ParameterKind::kNumber, .help = "range id", .example = "1"}},
+       .body = {},
+       .answers = {{200, kJson, "Range", "The range"},
+                   {404, kProblemJson, "Problem", "No such range; after a merge, the header Link names the new one"}},
+       .run = [&s](const CallPointer& call, const AdminDone& done) {
+         const RangeId id{call->number("id").value_or(0)};
+         if (known(*s.node, id)) return one_range(s, id, done);
+         done(unknown_range_reply(s.node->directory(), id));
+       }});
 }
 
 }  // namespace cairn::server

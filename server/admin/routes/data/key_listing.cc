@@ -4,13 +4,29 @@
 #include "base/key_place.h"
 #include "base/text.h"
 #include "server/admin/routes/data/key_reader.h"
+#include "server/call/keyspace_choices.h"
 #include "server/commands/generic/ordered_page.h"
 #include "server/commands/rows/glob.h"
+#include "server/node/node_admin.h"
 
 namespace cairn::server {
 namespace {
 
 using nlohmann::json;
+
+// A search covers the keyspace that its prefix leads to. This lists the longer prefixes whose rules lead elsewhere,
+// because the caller would otherwise conclude that such keys do not exist.
+json longer_prefix_rules_json(const NodeAdmin& node, KeyspaceId searched, std::string_view prefix) {
+  json rules = json::array();
+  for (const auto& [id, record] : node.directory().keyspaces()) {
+    for (const PrefixRule& rule : record.rules) {
+      if (id == searched || !rule.active() || !rule.prefix.starts_with(prefix)) continue;
+      if (node.keyspace_choices().keyspace_of({.keyspace = searched}, rule.prefix) != id) continue;
+      rules.push_back({{"keyspace", record.name}, {"prefix", percent_encode(rule.prefix)}});
+    }
+  }
+  return rules;
+}
 
 // Searches in rounds of one command each. Keys with an order are read by CAIRN.RANGE from the prefix on. All others are
 // read by SCAN, which has to pass every key of the keyspace. A request therefore stops after kSearchTime, with the keys
@@ -23,8 +39,9 @@ class KeySearch : public std::enable_shared_from_this<KeySearch> {
   static constexpr uint64_t kGrowth = 8;
   static constexpr size_t kPageKeyBytes = size_t{1} << 20;
 
-  KeySearch(std::shared_ptr<KeyReader> reader, WantedKeys wanted, uint64_t limit)
+  KeySearch(std::shared_ptr<KeyReader> reader, WantedKeys wanted, uint64_t limit, json elsewhere)
       : reader_(std::move(reader)),
+        elsewhere_(std::move(elsewhere)),
         scan_pattern_(wanted.scan_pattern()),
         prefix_(std::move(wanted.prefix)),
         pattern_(std::move(wanted.pattern)),
@@ -134,12 +151,14 @@ class KeySearch : public std::enable_shared_from_this<KeySearch> {
       self->reader_->send_json_reply({{"keys", std::move(list)},
                                       {"ordered", self->in_order_},
                                       {"hidden", self->hidden_},
+                                      {"elsewhere", self->elsewhere_},
                                       {"searched", self->searched_share()},
                                       {"next", self->cursor_ ? json(percent_encode(*self->cursor_)) : json(nullptr)}});
     });
   }
 
   const std::shared_ptr<KeyReader> reader_;
+  const json elsewhere_;
   const std::string scan_pattern_, prefix_, pattern_;
   const std::string type_;  // As TYPE answers. Empty: any type.
   const uint64_t limit_;
@@ -160,7 +179,10 @@ void answer_key_listing(const AdminSources& sources, const CallPointer& call, co
   if (!wanted || !cursor) return done((wanted ? cursor.error() : wanted.error()).reply());
   const auto reader = KeyReader::open(sources, call, done, wanted->prefix);
   if (!reader) return done(reader.error().reply());
-  std::make_shared<KeySearch>(*reader, std::move(*wanted), call->body.value("limit", uint64_t{50}))->start(*cursor);
+  json elsewhere = longer_prefix_rules_json(*sources.node, (*reader)->keyspace(), wanted->prefix);
+  std::make_shared<KeySearch>(*reader, std::move(*wanted), call->body.value("limit", uint64_t{50}),
+                              std::move(elsewhere))
+      ->start(*cursor);
 }
 
 }  // namespace cairn::server

@@ -39,7 +39,10 @@ struct ValuePosition {
 struct ValueQuestion {
   KeyDescription key;
   ValuePosition at;
-  uint64_t count = 0;  // The number of elements that the page asks for.
+  uint64_t count = 0;     // The number of elements that the page asks for.
+  bool is_whole = false;  // Long elements are shown as far as they were kept of the reply.
+
+  json element(const PartialReply& string) const;
 };
 
 struct ValuePage {
@@ -64,10 +67,14 @@ json excerpt_json(std::string_view text, uint64_t whole_bytes) {
 }
 
 // Returns JSON null if the element was in the truncated part of the reply.
-json element_json(const PartialReply& string) {
+json element_json(const PartialReply& string, size_t bytes_shown = kElementBytesShown) {
   if (string.type == 0) return nullptr;
   const uint64_t whole = string.type == '$' ? static_cast<uint64_t>(string.number) : string.text.size();
-  return excerpt_json(truncate_at_utf8_boundary(string.text, kElementBytesShown), whole);
+  return excerpt_json(truncate_at_utf8_boundary(string.text, bytes_shown), whole);
+}
+
+json ValueQuestion::element(const PartialReply& string) const {
+  return element_json(string, is_whole ? KeyReader::kReplyBytesKept : kElementBytesShown);
 }
 
 // ---- the command that reads a page of each type ----
@@ -110,8 +117,8 @@ ValuePage parse_list_or_zset_page(const ValueQuestion& q, const PartialReply& re
   ValuePage page;
   const bool scored = q.key.type == "zset";
   for (size_t at = 0; at < reply.items.size(); at += scored ? 2 : 1) {
-    json item = {{"index", q.at.first + page.items.size()}, {scored ? "member" : "value", element_json(reply[at])}};
-    if (scored) item["score"] = element_json(reply[at + 1]);
+    json item = {{"index", q.at.first + page.items.size()}, {scored ? "member" : "value", q.element(reply[at])}};
+    if (scored) item["score"] = q.element(reply[at + 1]);
     page.items.push_back(std::move(item));
   }
   const uint64_t end = q.at.first + page.items.size();
@@ -127,8 +134,8 @@ ValuePage parse_hash_or_set_page(const ValueQuestion& q, const PartialReply& rep
   const size_t width = q.key.type == "hash" ? 2 : 1, all = (found.items.size() + width - 1) / width;
   const size_t from = std::min<uint64_t>(q.at.second, all), end = all - from > 2 * q.count ? from + q.count : all;
   for (size_t i = from; i < end; ++i) {
-    json item = {{width == 2 ? "field" : "member", element_json(found[i * width])}};
-    if (width == 2) item["value"] = element_json(found[i * width + 1]);
+    json item = {{width == 2 ? "field" : "member", q.element(found[i * width])}};
+    if (width == 2) item["value"] = q.element(found[i * width + 1]);
     page.items.push_back(std::move(item));
   }
   if (end < all) {
@@ -146,7 +153,7 @@ ValuePage parse_stream_page(const ValueQuestion& q, const PartialReply& reply) {
     const PartialReply& pairs = reply[i][1];
     json fields = json::array();
     for (size_t at = 0; at < pairs.items.size() && fields.size() < kEntryFieldsShown; at += 2)
-      fields.push_back({{"field", element_json(pairs[at])}, {"value", element_json(pairs[at + 1])}});
+      fields.push_back({{"field", q.element(pairs[at])}, {"value", q.element(pairs[at + 1])}});
     page.items.push_back({{"id", reply[i][0].text}, {"fields", std::move(fields)}, {"field_count", pairs.number / 2}});
   }
   if (shown == 0 || static_cast<uint64_t>(reply.number) <= shown) return page;
@@ -158,7 +165,7 @@ ValuePage parse_stream_page(const ValueQuestion& q, const PartialReply& reply) {
 ValuePage parse_series_page(const ValueQuestion& q, const PartialReply& reply) {
   ValuePage page;
   for (size_t i = 0; i < q.count && i < reply.items.size(); ++i)
-    page.items.push_back({{"time", std::to_string(reply[i][0].number)}, {"value", element_json(reply[i][1])}});
+    page.items.push_back({{"time", std::to_string(reply[i][0].number)}, {"value", q.element(reply[i][1])}});
   if (reply.items.size() > q.count) page.next = {static_cast<uint64_t>(reply[q.count][0].number)};
   return page;
 }
@@ -175,11 +182,11 @@ ValuePage parse_json_document_page(const ValueQuestion& q, const PartialReply& r
   return page;
 }
 
-ValuePage parse_bloom_filter_page(const ValueQuestion& /*q*/, const PartialReply& reply) {
+ValuePage parse_bloom_filter_page(const ValueQuestion& q, const PartialReply& reply) {
   ValuePage page;
   for (size_t at = 0; at + 1 < reply.items.size(); at += 2) {
     const std::string fact = reply[at + 1].type == ':' ? std::to_string(reply[at + 1].number) : "none";
-    page.items.push_back({{"field", element_json(reply[at])}, {"value", excerpt_json(fact, fact.size())}});
+    page.items.push_back({{"field", q.element(reply[at])}, {"value", excerpt_json(fact, fact.size())}});
   }
   return page;
 }
@@ -278,8 +285,9 @@ void answer_value_page(const AdminSources& sources, const CallPointer& call, con
   const auto at = ValuePosition::parse(call->body.value("cursor", ""));
   if (!at) return reader->fail(invalid_cursor_problem());
   const uint64_t limit = call->body.value("limit", uint64_t{50});
-  reader->fetch_key_metadata({*key}, [reader, at = *at, limit](std::vector<KeyDescription> keys) {
-    choose_pager_and_read_page(reader, {std::move(keys.front()), at, limit});
+  const bool is_whole = call->body.value("whole", false);
+  reader->fetch_key_metadata({*key}, [reader, at = *at, limit, is_whole](std::vector<KeyDescription> keys) {
+    choose_pager_and_read_page(reader, {std::move(keys.front()), at, limit, is_whole});
   });
 }
 

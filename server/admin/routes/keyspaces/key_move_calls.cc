@@ -100,7 +100,7 @@ class KeyMoveConsequences {
   void add_weaker_guarantees() {
     if (target_.limit.max_bytes != 0) {
       lines_.push_back(
-          fmt::format("If the keys take more than {} bytes, {} right after the switch.", target_.limit.max_bytes,
+          fmt::format("If the keys take more than {}, {} right after the switch.", size_text(target_.limit.max_bytes),
                       target_.limit.policy == EvictionPolicy::kNoEviction ? "writes get OOM" : "some are evicted"));
     }
     if (target_.retention_ms != 0 && target_.retention_ms != source_.retention_ms)

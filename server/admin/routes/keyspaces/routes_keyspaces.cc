@@ -239,12 +239,29 @@ json data_loss_warning_for(const Directory& directory, KeyspaceId id, const json
   return fmt::format("keyspace {} {}", is_default(id) ? "default" : before.name, fmt::join(losses, ", and "));
 }
 
-// Wraps `done` so that a successful dry run also reports, in the field `loss`, what the change would destroy.
-AdminDone wrap_with_data_loss_warning(json loss, AdminDone done) {
-  return [loss = std::move(loss), done = std::move(done)](AdminReply reply) {
+// A lower size limit loses nothing without eviction, but it can stop all writes. The size of a keyspace is measured
+// only while it has a limit.
+json size_limit_consequences(const NodeAdmin& node, KeyspaceId id, const json& body) {
+  KeyspaceRecord after = node.directory().keyspace(id);
+  const uint64_t before = after.limit.max_bytes;
+  apply_keyspace_settings_json(body, after);
+  const uint64_t limit = after.limit.max_bytes;
+  const std::optional<uint64_t> used = before != 0 ? node.keyspace(id).used_bytes : std::nullopt;
+  if (limit == 0 || (before != 0 && limit >= before) || (used && *used <= limit)) return json::array();
+  const std::string_view result =
+      after.limit.policy == EvictionPolicy::kNoEviction ? "writes get OOM at once" : "keys are evicted at once";
+  return json::array({used ? fmt::format("The keyspace holds {}, which is more than {}, so {}.", size_text(*used),
+                                         size_text(limit), result)
+                           : fmt::format("If the keyspace holds more than {}, {}.", size_text(limit), result)});
+}
+
+// Wraps `done` so that a successful dry run also reports what the change would destroy, and what it would stop.
+AdminDone wrap_with_change_warnings(json loss, json consequences, AdminDone done) {
+  return [loss = std::move(loss), consequences = std::move(consequences), done = std::move(done)](AdminReply reply) {
     if (reply.status != 200) return done(std::move(reply));
     json granted = json::parse(reply.body);
     granted["loss"] = loss;
+    granted["consequences"] = consequences;
     done(json_reply(granted));
   };
 }
@@ -424,7 +441,10 @@ void change_keyspace(const AdminSources& s, const std::string& name, const json&
     return update_feed_settings(
         s, *id, body.at("feed"), dry_run, change_rest, [&s, name] { return keyspace_reply(*s.node, name); }, done);
   }
-  if (dry_run) done = wrap_with_data_loss_warning(data_loss_warning_for(s.node->directory(), *id, body), done);
+  if (dry_run) {
+    done = wrap_with_change_warnings(data_loss_warning_for(s.node->directory(), *id, body),
+                                     size_limit_consequences(*s.node, *id, body), done);
+  }
   if (is_default(*id)) return change_default_keyspace(s, body, dry_run, done);
   KeyspaceRecord record = s.node->directory().keyspace(*id);
   apply_keyspace_settings_json(body, record);
