@@ -22,8 +22,9 @@ function noteProcess(process) {
 }
 
 function authorization() {
-  if (!access.user) return "Bearer " + access.token;
-  return "Basic " + btoa(String.fromCharCode(...new TextEncoder().encode(access.user + ":" + access.token)));
+  // A header takes only bytes. With other characters fetch() fails as if the node did not answer.
+  const utf8 = (text) => String.fromCharCode(...new TextEncoder().encode(text));
+  return access.user ? "Basic " + btoa(utf8(access.user + ":" + access.token)) : "Bearer " + utf8(access.token);
 }
 
 // fetch() and the reading of a reply throw a TypeError when the answer does not come. So does a mistake of the page.
@@ -31,7 +32,7 @@ function throwAsSilence(error) {
   throw error instanceof TypeError ? new Silent() : error;
 }
 
-// An error that is thrown has `problem`, if the node has told one.
+// An error that is thrown has `problem` and `headers`, if the node has answered.
 export async function ask(path, method = "GET", body = undefined) {
   const credentials = () => (access.token ? authorization() : undefined);
   const headers = access.token ? { Authorization: credentials() } : {};
@@ -52,7 +53,7 @@ export async function ask(path, method = "GET", body = undefined) {
     // The user may have logged in while this request was under way. Its refusal must not lock the page again.
     if (lockedOut && method === "GET" && headers.Authorization !== credentials()) return ask(path);
     if (lockedOut) throw new Unauthorized(problem.detail);
-    throw Object.assign(new Error(problem.detail || "the node answers " + reply.status), { problem });
+    throw Object.assign(new Error(problem.detail || "the node answers " + reply.status), { problem, headers: reply.headers });
   }
   return reply;
 }

@@ -1,107 +1,106 @@
-// The dialog that stands between a click and a change of the cluster.
-import { ask, explained } from "./api.js";
-import { $, action, holding, make, nodeLabel, state } from "./page.js";
+// The dialog that stands between a click and a change of the cluster. Every change is confirmed here, and if it starts
+// a job, the page follows that.
+import { explained } from "./api.js";
+import { follow } from "./followed_jobs.js";
+import { $, holding, make, state, withCode } from "./page.js";
+import { redraw } from "./redraw.js";
 import { sentence } from "./text.js";
+import { reworded } from "./wording.js";
 
-let asked = 0; // only the newest question counts
+const RETRY_MS = 500;
+let asked = 0; // Only the answer to the newest request counts.
 
-function openAsker(name, choices, button = "Confirm") {
-  ++asked;
-  Object.assign($("asker-yes"), { hidden: false, textContent: button });
-  $("asker-name").textContent = name;
-  $("asker-choices").replaceChildren(...choices);
-  $("asker-yes").disabled = true;
-  $("asker").showModal();
-}
-
-function tell(text, wrong) {
-  $("asker-text").textContent = text;
+function tell({ text, consequences = [] }, wrong = false) {
+  redraw($("asker-text"), text ? withCode(reworded(text)) : "");
   $("asker-text").className = wrong ? "wrong" : "";
+  redraw($("asker-consequences"), ...consequences.map((line) => holding("li", "", withCode(reworded(line)))));
 }
 
-// Says first what would happen. `choices`: parameter -> ids of nodes.
-function propose(name, path, choices = {}) {
-  const selects = Object.entries(choices).map(([parameter, ids]) => {
-    const select = make("select");
-    select.name = parameter;
-    select.append(...ids.map((id) => new Option(nodeLabel(id), id)));
-    select.addEventListener("change", () => send(true));
-    return select;
-  });
-  async function send(dry) {
-    const query = new URLSearchParams([...selects.map((s) => [s.name, s.value]), ["dry_run", dry]]),
-      turn = ++asked;
-    $("asker-yes").disabled = true;
-    tell("Asking…");
+// The focus never starts on the confirming button, because the Enter that has opened the dialog may come twice.
+function openAsker(title, controls, button) {
+  ++asked;
+  Object.assign($("asker-yes"), { hidden: !button, disabled: true, textContent: button });
+  $("asker-name").textContent = title;
+  $("asker-choices").replaceChildren(...controls);
+  $("asker").showModal();
+  ($("asker-choices").querySelector("input, select") ?? $("asker-name")).focus();
+}
+
+// Turns the answer to a dry run into what the dialog shows.
+export const planOf = (grant) => ({ ...grant, text: sentence(grant.effect) + "." });
+
+// `preview` returns what would happen, as {text, consequences}, and runs again after each input. `act` gets the preview
+// that the user has confirmed, and returns the node's answer. After a failure the user can try again.
+export function askFor({ title, controls = [], text, preview = () => ({ text }), button = "Confirm", act, isReady = () => true }) {
+  let plan = null,
+    isActing = false;
+  const enableIfReady = () => ($("asker-yes").disabled = !plan || !isReady());
+
+  async function showPreview(notice = "") {
+    const turn = ++asked;
+    plan = null;
+    enableIfReady();
     try {
-      const { effect } = await (await ask(path + "?" + query, "POST")).json();
+      const answer = preview(),
+        found = answer instanceof Promise ? await answer : answer;
       if (turn !== asked) return;
-      tell(sentence(effect) + ".");
-      $("asker-yes").disabled = !dry;
-      if (dry) return;
-      state.stale = true;
-      $("asker").close();
+      plan = found;
+      tell({ ...plan, text: notice + plan.text });
+      enableIfReady();
     } catch (error) {
-      if (turn === asked) tell(explained(error), true);
+      if (turn !== asked) return;
+      tell({ text: explained(error) }, true);
+      if (error.problem?.retryable) setTimeout(() => turn === asked && $("asker").open && showPreview(notice), RETRY_MS);
     }
   }
-  $("asker-form").onsubmit = (event) => {
-    event.preventDefault();
-    send(false);
-  };
-  openAsker(
-    name,
-    selects.map((select) => {
-      const label = make("label", "", select.name + " ");
-      label.append(select);
-      return label;
-    }),
-  );
-  selects.every((s) => s.value) ? send(true) : tell("There is no other node for it.", true);
-}
 
-// `actions`: [word, path, choices, role]. The dialog calls the object `fullName`.
-export const actionButtons = (what, actions, fullName = what) =>
-  actions.map(([word, path, choices, needs]) =>
-    action(word, `${word} ${what}`, () => propose(`${word} ${fullName}`, path, choices), needs),
-  );
-export const buttons = (what, actions, fullName) => holding("div", "acts", ...actionButtons(what, actions, fullName));
-
-// Shows `controls` and `text`, and runs `act` when the user confirms. After a failure the user can try again.
-export function askFor({ title, controls, text, button, act, isReady = () => true }) {
-  openAsker(title, controls, button);
-  tell(text);
-  const enableIfReady = () => ($("asker-yes").disabled = !isReady());
-  enableIfReady();
-  for (const control of controls) control.addEventListener("input", enableIfReady);
+  $("asker-form").oninput = () => isActing || showPreview();
   $("asker-form").onsubmit = async (event) => {
     event.preventDefault();
     if ($("asker-yes").disabled) return;
     const turn = ++asked;
     $("asker-yes").disabled = true;
+    isActing = true;
     try {
-      await act();
+      follow(await act(plan));
       state.stale = true;
       if (turn === asked) $("asker").close();
     } catch (error) {
       if (turn !== asked) return;
-      tell(explained(error), true);
+      if (error.problem?.field === "effect") return showPreview("The cluster has changed, so nothing was done. Now: ");
+      tell({ text: explained(error) }, true);
       enableIfReady();
+    } finally {
+      isActing = false;
     }
+  };
+  openAsker(title, controls, button);
+  tell({ text: "Asking…" });
+  showPreview();
+}
+
+// A field in which the operator has to type `word`, before something that cannot be undone.
+export function safeguard(word) {
+  const typed = Object.assign(make("input"), { name: "safeguard", autocomplete: "off" });
+  return {
+    label: holding("label", "", "Type ", make("code", "", word), " to continue ", typed),
+    isTyped: () => typed.value === word,
   };
 }
 
-// With `word`, the operator has to type that first.
 export function confirmFirst(title, text, act, word = "") {
-  const typed = make("input"),
-    controls = word ? [holding("label", "", "Type ", make("code", "", word), " to continue ", typed)] : [];
-  askFor({ title, controls, text, act, isReady: () => typed.value === word });
+  const guard = word ? safeguard(word) : null;
+  askFor({ title, controls: guard ? [guard.label] : [], text, act, isReady: guard?.isTyped });
 }
 
-export function explain(name, text) {
-  openAsker(name, []);
-  $("asker-yes").hidden = true;
-  tell(text);
+export function explain(title, text) {
+  openAsker(title, [], "");
+  tell({ text });
 }
 
+// For a job that can lose nothing, and so needs no confirmation.
+export const startJob = (answer) => answer.then(follow, (error) => explain("The request failed", explained(error)));
+
+// The second click of a double click on the opening button may land on the confirming one.
+$("asker-yes").addEventListener("click", (event) => event.detail > 1 && event.preventDefault());
 $("asker-no").addEventListener("click", () => $("asker").close());

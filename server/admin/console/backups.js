@@ -1,40 +1,27 @@
-// The backups in a store, its schedule, and the job that runs.
-import { askJson, explained, reason } from "./api.js";
-import { $, action, holding, make, meter } from "./page.js";
+// The backups in a store, and its schedule.
+import { askJson, explained } from "./api.js";
+import { confirmFirst, startJob } from "./asker.js";
+import { $, action, holding, make } from "./page.js";
+import { redraw } from "./redraw.js";
+import { offerRestore } from "./restore_form.js";
 import { fillTable } from "./tables.js";
-import { count, sentence, sizeText } from "./text.js";
+import { count, sizeText } from "./text.js";
 
 let listed = ""; // A listing costs requests to the store, so it is made only when a job has ended.
 const moment = (ms) => (ms ? new Date(ms).toLocaleString() : "–");
+const askStore = (store, method, path = "") => askJson(`/v1/backups${path}?${new URLSearchParams({ store })}`, method);
 
-async function order(method, path, query = {}, question = "") {
-  if (question && !confirm(question)) return;
-  try {
-    await askJson(`/v1/backups${path}?${new URLSearchParams({ store: $("backup-store").value, ...query })}`, method);
-    $("backup-refusal").textContent = "";
-    await showBackups();
-  } catch (error) {
-    $("backup-refusal").textContent = explained(error);
-  }
+function deleteBackup(store, id) {
+  const text = `The backup is deleted from the store ${store}. This cannot be undone.`;
+  confirmFirst("Delete backup " + id, text, () => askStore(store, "DELETE", "/" + id));
 }
 
-function offerRestore(backup) {
-  $("restore-form").hidden = false;
-  $("restore-form").dataset.backup = backup.id;
-  $("restore-form").dataset.gaps = JSON.stringify(backup.gaps ?? []);
-  $("restore-which").textContent = "From " + backup.id + (backup.keys === null ? "" : `, with ${count(backup.keys, "key")} in all`);
-  if (backup.incomplete) $("restore-which").textContent += ` (incomplete: ${backup.incomplete})`;
-  $("restore-keyspace").replaceChildren(new Option("everything", ""), ...backup.keyspaces.map((name) => new Option(name)));
-  $("restore-replace").checked = false;
-  $("restore-keyspace").focus();
-}
-
-function backupRow(backup) {
+function backupRow(store, backup) {
   const { id } = backup,
     actions = [
-      action("Verify", "Verify " + id, () => order("POST", `/${id}/verify`)),
-      action("Restore…", "Restore " + id, () => offerRestore(backup), "admin"),
-      action("Delete…", "Delete " + id, () => order("DELETE", "/" + id, {}, `Delete backup ${id} permanently?`), "admin"),
+      action("Verify", "Verify " + id, () => startJob(askStore(store, "POST", `/${id}/verify`))),
+      action("Restore…", "Restore " + id, () => offerRestore(store, backup), "admin"),
+      action("Delete…", "Delete " + id, () => deleteBackup(store, id), "admin"),
     ],
     whyKept = backup.before ? "Before " + backup.before : "For a restore",
     flaws = [backup.damage, backup.incomplete && "Incomplete: " + backup.incomplete].filter(Boolean),
@@ -47,7 +34,7 @@ function backupRow(backup) {
     make("td", "wide", backup.kept_until_ms ? `${whyKept}, until ${moment(backup.kept_until_ms)}` : "–"),
     make("td", "num", backup.keys?.toLocaleString() ?? "–"),
     make("td", "num", sizeText(backup.bytes)),
-    make("td", "wide", flaws.join(". ") || names.join(", ")),
+    make("td", flaws.length ? "wide wrong" : "wide", flaws.join(". ") || names.join(", ")),
     holding("td", "", holding("div", "acts", ...actions)),
   );
 }
@@ -56,6 +43,8 @@ function scheduleText(store) {
   const kept = [store.keep_last && "the last " + store.keep_last, store.keep_for && "those younger than " + store.keep_for].filter(Boolean);
   return (
     (store.overdue ? "The last good backup is too old. " : "") +
+    (store.corruption ? "The newest backup is corrupt. " : "") +
+    (store.failure ? `The last backup has failed: ${store.failure}. ` : "") +
     (store.incomplete ? `In the newest backup, ${store.incomplete}. ` : "") +
     (store.every ? `Every ${store.every}${store.at ? " from " + store.at : ""}, next at ${moment(store.next_ms)}.` : "No schedule: backups run only on request.") +
     ` The store keeps ${kept.join(" and ") || "all backups"}.` +
@@ -63,60 +52,53 @@ function scheduleText(store) {
   );
 }
 
-function showJob(job) {
-  const runs = job?.state === "running",
-    cancel = () => askJson("/v1/jobs/" + job.id, "DELETE").catch((error) => ($("backup-refusal").textContent = explained(error)));
-  $("backup-job").className = job?.state === "failed" ? "count wrong" : "count";
-  $("backup-job").replaceChildren(
-    job ? `${job.state === "failed" ? `The job ${job.id} has failed: ${job.text}` : sentence(job.text)}. ` : "",
-    ...(runs ? [action("Cancel", "Cancel " + job.id, cancel), meter(job.progress.done / (job.progress.total || 1))] : []),
+function showList(note, store, backups = []) {
+  $("n-backups").textContent = note;
+  $("backups").hidden = backups.length === 0;
+  fillTable(
+    "backups",
+    backups.map((backup) => backupRow(store, backup)),
   );
-  $("new-backup").disabled = runs;
+}
+
+// The backups of an earlier answer must go, or their buttons would seem to belong to the store that is chosen now.
+function forgetList(note) {
+  listed = "";
+  showList(note);
+}
+
+export function backupsFailed(error) {
+  forgetList("");
+  $("backup-refusal").textContent = "The backups cannot be listed. " + explained(error);
 }
 
 export async function showBackups() {
-  const stores = await askJson("/v1/backup-schedules"),
+  const [stores, jobs] = await Promise.all([askJson("/v1/backup-schedules"), askJson("/v1/backup-jobs")]),
     choice = $("backup-store"),
-    names = stores.map((store) => store.store),
     chosen = choice.value;
   $("backups-card").hidden = stores.length === 0;
   $("no-backups").hidden = stores.length > 0;
   if (stores.length === 0) return;
-  if (names.join() !== [...choice.options].map((option) => option.value).join())
-    choice.replaceChildren(...names.map((name) => new Option(name, name, false, name === chosen)));
-  const store = stores[choice.selectedIndex],
-    jobs = (await askJson("/v1/backup-jobs")).filter((job) => job.state !== "queued"),
-    version = store.store + " " + jobs.find((job) => job.state !== "running")?.id;
-  $("backup-schedule").textContent = scheduleText(store);
-  $("backup-schedule").className = store.overdue || store.incomplete ? "count wrong" : "count";
-  showJob(jobs[0]);
+  const store = stores.find((one) => one.store === chosen) ?? stores[0],
+    version = store.store + " " + jobs.find((job) => ["done", "failed"].includes(job.state))?.id;
+  redraw(choice, ...stores.map((one) => new Option(one.store)));
+  choice.value = store.store;
+  redraw($("backup-schedule"), scheduleText(store));
+  $("backup-schedule").classList.toggle("wrong", Boolean(store.overdue || store.incomplete || store.corruption || store.failure));
+  $("new-backup").disabled = jobs.some((job) => job.state === "running");
   if (listed === version) return;
-  const backups = await askJson("/v1/backups?store=" + store.store);
+  // A store that hangs may answer after the user has chosen another one.
+  const backups = await askStore(store.store, "GET").catch((error) => error);
+  if (choice.value !== store.store) return;
+  if (backups instanceof Error) throw backups;
   listed = version;
-  $("n-backups").textContent = count(backups.length, "backup");
-  $("backups").hidden = backups.length === 0;
-  fillTable("backups", backups.map(backupRow));
+  $("backup-refusal").textContent = "";
+  showList(count(backups.length, "backup"), store.store, backups);
 }
 
-export function backupsFailed(error) {
-  listed = "";
-  $("n-backups").textContent = reason(error);
-}
-
-$("backup-store").addEventListener("change", () => showBackups().catch(backupsFailed));
-$("new-backup").addEventListener("click", () => order("POST", ""));
-$("restore-form").addEventListener("submit", (event) => {
-  event.preventDefault();
-  const { backup } = $("restore-form").dataset,
-    chosen = { keyspace: $("restore-keyspace").value, as: $("restore-as").value.trim(), replace: $("restore-replace").checked },
-    shared = chosen.keyspace ? "" : " Its function libraries and notify-keyspace-events replace the current ones too.",
-    keepsStrays = chosen.as || chosen.keyspace === "default",
-    strays = keepsStrays ? "" : " A deleted keyspace displaces keys with its prefixes, and a keyspace such as db2 with its number.",
-    names = chosen.as || chosen.keyspace || "all keyspaces of the backup",
-    gaps = JSON.parse($("restore-form").dataset.gaps).filter((gap) => !chosen.keyspace || gap.keyspace === chosen.keyspace),
-    lacking = gaps.map((gap) => ` In this backup, ${gap.text}.`).join(""),
-    question = `Back up ${names}, and replace the keys and indexes with those of ${backup}?${lacking}${shared}${strays}`;
-  chosen.allow_missing_ranges = chosen.replace && gaps.some((gap) => gap.lacks_ranges); // The question names them.
-  $("restore-form").hidden = true;
-  order("POST", `/${backup}/restore`, Object.fromEntries(Object.entries(chosen).filter(([, value]) => value)), chosen.replace && question);
+$("backup-store").addEventListener("change", () => {
+  forgetList("Reading the store…");
+  $("backup-refusal").textContent = $("backup-schedule").textContent = "";
+  showBackups().catch(backupsFailed);
 });
+$("new-backup").addEventListener("click", () => startJob(askStore($("backup-store").value, "POST")));

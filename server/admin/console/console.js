@@ -6,11 +6,12 @@ import { backupsFailed, showBackups } from "/console/backups.js";
 import { callsFailed, showCalls } from "/console/calls.js";
 import { showCommands } from "/console/commands.js";
 import { configurationFailed, showConfiguration } from "/console/configuration.js";
+import { noticeRunningJobs } from "/console/followed_jobs.js";
 import { aimAtView, showGone, showHealth, showMixing } from "/console/health.js";
 import { clusterCharts, nodeCharts } from "/console/history.js";
 import { hotKeysFailed, showHotKeys } from "/console/hot_keys.js";
 import { indexesFailed, showIndexes } from "/console/indexes.js";
-import { showDecisions, showJobs } from "/console/jobs.js";
+import { followJobs, showDecisions, showFollowedJobs, showJobs } from "/console/jobs.js";
 import { showKeys } from "/console/keys.js";
 import { showKeyCounts, showKeyspaceFigures, showKeyspaces } from "/console/keyspaces.js";
 import { showNodes } from "/console/nodes.js";
@@ -84,7 +85,7 @@ async function askCluster() {
   showHealth(cluster);
   showMixing();
   showGlance(cluster, jobs);
-  showJobs(jobs);
+  noticeRunningJobs(jobs);
   showNodes(nodes, leaderships());
   showKeyspaces(cluster.keyspaces);
   showCommands();
@@ -123,8 +124,14 @@ function askRanges() {
   });
 }
 
+// A range may merge away while it shows. The page then goes on with the merged one.
 async function askRange() {
-  const range = await askJson("/v1/ranges/" + view.range);
+  const id = view.range;
+  const range = await askJson("/v1/ranges/" + id).catch((error) => {
+    const merged = /(\d+)>; rel="successor-version"/.exec(error.headers?.get("Link"))?.[1];
+    if (merged && location.hash === "#range/" + id) location.replace("#range/" + merged);
+    throw error;
+  });
   if (range.id !== view.range) return;
   $("range-bounds").textContent = (range.slots && range.keyspace === "default" ? "slots " : "") + boundsText(range);
   $("range-bounds").title = boundsText(range, true);
@@ -146,8 +153,8 @@ function forgetRange() {
   forgetTree();
 }
 
-// A range may merge away while it shows.
 function insideFailed(error) {
+  state.stale ||= error.problem?.field === "id" && !$("protocol-card").hidden; // It may have merged.
   if (error.problem?.field === "id") forgetRange();
   $("range-wrong").textContent = sentence(reason(error)) + ".";
 }
@@ -158,6 +165,7 @@ const tell = (id) => (error) => ($(id).textContent = reason(error));
 // `period`: from the end of one run to the next, in ms. It is 2 s unless the task has its own.
 const tasks = [
   { run: () => watched(askCluster(), clusterFailed), failed: clusterFailed },
+  { run: followJobs, period: () => 500 },
   { views: ["overview"], run: askOverview, failed: tell("cluster-missing") },
   { views: ["overview"], run: showBackupsAtAGlance, period: () => 10000, failed: tell("glance-backups") },
   { views: ["nodes"], run: () => nodeCharts.refresh(), failed: tell("nodes-missing") },
@@ -179,6 +187,7 @@ const tasks = [
   { views: ["hot-keys"], run: showHotKeys, failed: hotKeysFailed },
   { views: ["indexes"], run: showIndexes, failed: indexesFailed },
   { views: ["series"], run: offerSeries },
+  { views: ["jobs"], run: showJobs, failed: tell("n-jobs") },
   { views: ["jobs"], run: showBackups, failed: backupsFailed },
   { views: ["jobs"], run: showDecisions, failed: tell("n-decisions") },
   { views: ["commands"], run: showCalls, failed: callsFailed },
@@ -219,10 +228,12 @@ function followAddress() {
   const name = sections.some((section) => section.dataset.view === named) ? named : "overview";
   if (name !== view.name) scrollTo(0, 0);
   view.name = name;
+  state.page = PAGE_OF[name] ?? name;
+  showFollowedJobs();
   if (name === "range") view.range = /^\d{1,15}$/.test(rest) ? Number(rest) : 1;
   for (const section of sections) section.hidden = section.dataset.view !== name;
   for (const link of $("views").children)
-    link.ariaCurrent = link.dataset.shows === (PAGE_OF[name] ?? name) ? "page" : null;
+    link.ariaCurrent = link.dataset.shows === state.page ? "page" : null;
   for (const link of document.querySelectorAll(".tabs a")) link.ariaCurrent = link.hash === "#" + name ? "page" : null;
   $("board").classList.toggle("brief", name !== "overview");
   $("range-number").value = view.range;

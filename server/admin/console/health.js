@@ -3,17 +3,26 @@ import { access, explained, isMixed, isSilence } from "./api.js";
 import { consoleUrl } from "./addresses.js";
 import { consoleLink } from "./nodes.js";
 import { $, holding, informativeName, linkTo, make, nodeLabel, nodeName, state, withCode } from "./page.js";
-import { redraw } from "./redraw.js";
+import { keyed, redraw } from "./redraw.js";
 import { count, sentence, timeOfDay } from "./text.js";
 
+const KEYSPACES_NAMED = 5;
 const lastVerdict = { node: 0, at: 0 };
-const troubleshootingLink = linkTo("/manual#operating/troubleshooting:status-messages", "Troubleshooting");
-troubleshootingLink.target = "_blank";
+const troubleshootingLink = () =>
+  Object.assign(linkTo("/manual#operating/troubleshooting:status-messages", "Troubleshooting"), { target: "_blank" });
 
 // Nothing where the keyspaces differ.
 function replicasText({ keyspaces, nodes }) {
   const counts = new Set(keyspaces.map((k) => Math.min(k.replication_factor, nodes.total)));
   return counts.size === 1 ? `, ${count([...counts][0], "replica", "replicas")} of each key` : "";
+}
+
+// What clients experience now.
+function impactText({ serves_all_keys: servesAll, keyspaces }) {
+  const blocked = keyspaces.filter((k) => k.writes_blocked).map((k) => k.name),
+    more = blocked.length > KEYSPACES_NAMED ? ` and ${blocked.length - KEYSPACES_NAMED} more` : "";
+  if (blocked.length === 0) return servesAll ? "All keys are served." : "";
+  return `Affected keyspace${blocked.length === 1 ? "" : "s"}: ${blocked.slice(0, KEYSPACES_NAMED).join(", ")}${more}.`;
 }
 
 // The text of a message has only the numbers of the nodes that it blames.
@@ -29,10 +38,15 @@ export function showHealth(cluster) {
   const nodes = cluster.nodes,
     copies = cluster.copies;
   const text = { ok: "Healthy", degraded: "Needs attention", failing: "Outage: some keys take no writes" };
-  $("verdict").textContent =
+  redraw(
+    $("verdict"),
     cluster.status === "failing" && copies.leaderless
       ? `Outage: ${copies.leaderless} of ${count(copies.ranges, "range")} without a leader or quorum`
-      : text[cluster.status];
+      : text[cluster.status],
+  );
+  const impact = cluster.status === "ok" ? "" : impactText(cluster),
+    cause = cluster.messages.find((m) => m.nodes?.length) ?? cluster.messages[0];
+  redraw($("verdict-brief"), `${cause ? sentence(cause.text) + ". " : ""}${impact} `, linkTo("#", "Details"));
   const spare =
     cluster.status === "failing"
       ? ""
@@ -43,16 +57,18 @@ export function showHealth(cluster) {
           : nodes.reachable < nodes.total
             ? "No further node may fail."
             : "The failure of a node could stop some ranges.";
-  $("verdict-more").textContent =
+  redraw(
+    $("verdict-more"),
     `${nodes.reachable} of ${count(nodes.total, "node")} reachable, ` +
-    `${count(copies.ranges, "range")}${replicasText(cluster)}. ${spare}`;
-  if (cluster.status !== "ok") $("verdict-more").append(" ", troubleshootingLink);
+      `${count(copies.ranges, "range")}${replicasText(cluster)}. ${impact} ${spare} `,
+    cluster.status === "ok" ? "" : troubleshootingLink(),
+  );
   redraw(
     $("messages"),
     ...[...cluster.messages, ...cluster.notes].map((m) => {
       const item = make("li", m.severity);
       item.append(make("b", "", sentence(m.text)), withCode(m.hint + blamedText(m)));
-      return item;
+      return keyed(m.name, item);
     }),
   );
   $("whoami").textContent = $("whoami").title = `${nodeLabel(cluster.node)} of cluster ${cluster.id.slice(0, 8)}`;
@@ -101,6 +117,7 @@ export function showGone(error) {
   $("verdict").textContent = verdict;
   $("verdict-more").textContent = more;
   redraw($("messages"));
+  redraw($("verdict-brief"));
   redraw($("others"), ...others.map(otherNode));
   aimAtView();
   document.title = "● Cairn · " + verdict.toLowerCase();

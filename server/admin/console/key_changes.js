@@ -3,7 +3,7 @@ import { askJson } from "./api.js";
 import { askFor } from "./asker.js";
 import { bytesElement } from "./bytes.js";
 import { holding, make } from "./page.js";
-import { age } from "./text.js";
+import { expiryText } from "./text.js";
 
 const UNITS_MS = { seconds: 1000, minutes: 60_000, hours: 3_600_000, days: 86_400_000 };
 
@@ -35,7 +35,7 @@ export function changeExpiry(keyspace, key, ttlMs, changed) {
       holding("label", "", "Expire in ", amount, " ", unit),
       holding("label", "", never, " Never expire"),
     ],
-    text: ttlMs === null ? "The key currently has no expiry." : `The key currently expires in ${age(ttlMs / 1000)}.`,
+    text: ttlMs === null ? "The key currently has no expiry." : `The key currently expires ${expiryText(Math.max(1, ttlMs))}.`,
     button: "Save",
     act: () => askJson("/v1/keys/expire", "POST", { keyspace, key, ttl_ms: newTtlMs() }).then(changed),
   });

@@ -1,12 +1,13 @@
 // The list of the key browser. Its address is #keys/KEYSPACE/PREFIX/KEY, with each part percent-encoded.
-// A PREFIX with a star is a pattern. A star that was typed as \x2a stays encoded, and stands for itself.
+// A PREFIX with *, ? or [ is a pattern. One of those that was typed as \xNN stays encoded, and stands for itself.
 import { askJson, explained } from "./api.js";
 import { bytesElement, compareBytes, encodedOf, encodeTyped, typedOf } from "./bytes.js";
 import { countKeys, forgetCount } from "./key_counts.js";
 import { $, holding, linkTo, make, offerKeyspaces, state } from "./page.js";
+import { keyed, redraw } from "./redraw.js";
 import { fillTable, markSorting, sortOnClick } from "./tables.js";
-import { age, count, sizeText } from "./text.js";
-import { closeValue, openValue } from "./value.js";
+import { count, expiryText, sizeText } from "./text.js";
+import { closeValue, openValue, refreshValue } from "./value.js";
 
 const PAGE_KEYS = 50,
   KEY_CHARACTERS = 600; // A row shows so much of a key's percent-encoded form. The value's card shows all.
@@ -31,10 +32,20 @@ const listAddress = (keyspace = list.keyspace, prefix = list.prefix) =>
 // The address that opens a key, which is percent-encoded, beside the list of the keys that begin with it.
 export const keyAddress = (keyspace, key) => `${listAddress(keyspace, literal(key))}/${key}`;
 
-const ENCODED_STAR = /%2a/gi;
+const ENCODED_WILDCARD = /(%2a|%3f|%5b)/i;
 const literal = (prefix) => prefix.replaceAll("*", "%2A");
-const isPattern = (prefix) => prefix.includes("*");
-const PLAIN_IN_PATTERN = /%2a|%5c/gi; // An encoded star and a backslash stand for themselves.
+const isPattern = (prefix) => /[*?[]/.test(prefix);
+const PLAIN_IN_PATTERN = /%2a|%3f|%5b|%5c/gi; // An encoded wildcard and a backslash stand for themselves.
+const typedPrefix = (prefix) =>
+  prefix
+    .split(ENCODED_WILDCARD)
+    .map((part, i) => (i % 2 ? "\\x" + part.slice(1).toLowerCase() : typedOf(part)))
+    .join("");
+const encodePrefix = (typed) =>
+  typed
+    .split(/([?[])/)
+    .map((part, i) => (i % 2 ? part : encodeTyped(part)))
+    .join("");
 const wantedKeys = () => ({
   keyspace: list.keyspace,
   ...(isPattern(list.prefix) ? { pattern: list.prefix.replace(PLAIN_IN_PATTERN, "%5C$&") } : { prefix: list.prefix }),
@@ -53,24 +64,22 @@ function keyRow(found) {
   const key = encodedOf(found, "key");
   const row = holding(
     "tr",
-    "",
+    key === list.key ? "found" : "",
     holding("td", "key", linkTo(`${listAddress()}/${key}`, keyLabel(found))),
     holding("td", "", make("span", "tag", found.type)),
     make("td", "num", found.bytes === null ? "–" : sizeText(found.bytes)),
     make(
       "td",
       found.ttl_ms === null ? "num count" : "num",
-      found.ttl_ms === null ? "never" : "in " + age(found.ttl_ms / 1000),
+      expiryText(found.ttl_ms === null ? null : found.ttl_ms - (performance.now() - found.readAt)),
     ),
     holding("td", "num", found.range === null ? "–" : linkTo("#range/" + found.range, found.range)),
   );
-  row.dataset.key = key;
-  return row;
+  return keyed(key, row);
 }
 
-function markOpenKey() {
-  for (const row of $("keys").tBodies[0].rows) row.classList.toggle("found", row.dataset.key === list.key);
-}
+// The list is read only when the user asks, so each row counts its expiry down from this moment.
+const stamped = (found) => ({ ...found, readAt: performance.now() });
 
 const COMPARISONS = {
   key: (a, b) => compareBytes(encodedOf(a, "key"), encodedOf(b, "key")),
@@ -86,7 +95,19 @@ function showRows() {
     compare = (a, b) => direction * COMPARISONS[column](a, b) || COMPARISONS.key(a, b);
   fillTable("keys", list.rows.toSorted(compare).map(keyRow));
   markSorting("keys", list.sort);
-  markOpenKey();
+}
+
+// The open key is read again and again, and its row must not contradict its card.
+function updateRow(found) {
+  const isIt = (row) => encodedOf(row, "key") === encodedOf(found, "key");
+  list.rows = list.rows.flatMap((row) => (!isIt(row) ? [row] : found.type === "none" ? [] : [stamped(found)]));
+  showRows();
+}
+
+function showOtherKeyspaces(rules) {
+  const link = ({ keyspace, prefix }) => linkTo(listAddress(keyspace, literal(prefix)), bytesElement(prefix), " in " + keyspace),
+    parts = rules.flatMap((rule, i) => [i ? ", " : "Prefix rules keep further keys in other keyspaces: ", link(rule)]);
+  redraw($("keys-elsewhere"), ...parts);
 }
 
 function showPage(page, searching) {
@@ -94,6 +115,7 @@ function showPage(page, searching) {
   $("keys").hidden = page.keys.length === 0;
   list.rows = page.keys;
   showRows();
+  showOtherKeyspaces(page.elsewhere);
   const isPartial = page.next !== null || list.cursors.length > 1;
   $("keys-status").textContent = searching
     ? `Searching: ${count(page.keys.length, "key")} so far.${percent}`
@@ -109,7 +131,7 @@ function showPage(page, searching) {
           list.cursors.length > 1
             ? "There is no further key."
             : list.prefix
-              ? `No key${ofType} ${isPattern(list.prefix) ? "matches" : "begins with"} that.`
+              ? `No key${ofType}${page.elsewhere.length ? " in " + page.keyspace : ""} ${isPattern(list.prefix) ? "matches" : "begins with"} that.`
               : `This keyspace has no keys${ofType}.`,
         ]
       : []),
@@ -138,7 +160,7 @@ async function loadPage(counts = false) {
       const request = { ...wantedKeys(), cursor: page.next, limit: PAGE_KEYS - page.keys.length };
       const more = await askJson("/v1/keys/list", "POST", request);
       if (turn !== list.turn) return;
-      page = { ...more, keys: [...page.keys, ...more.keys], hidden: page.hidden + more.hidden };
+      page = { ...more, keys: [...page.keys, ...more.keys.map(stamped)], hidden: page.hidden + more.hidden };
       list.next = page.next;
       searching = page.next !== null && page.keys.length < PAGE_KEYS && !list.stops && $("keys-card").checkVisibility();
       showPage(page, searching);
@@ -157,35 +179,38 @@ async function loadPage(counts = false) {
 function search(keyspace, prefix) {
   Object.assign(list, { keyspace, prefix, cursors: [""] });
   $("keys").hidden = true;
-  $("keys-note").textContent = "";
-  $("keys-prefix").value = prefix.split(ENCODED_STAR).map(typedOf).join("\\x2a");
+  $("keys-note").textContent = $("keys-elsewhere").textContent = "";
+  $("keys-prefix").value = typedPrefix(prefix);
   $("value-close").href = listAddress();
   forgetCount();
   loadPage(true);
 }
 
-// Follows the address. Keys are read only when the user asks, so an open page makes no load.
+// Follows the address. Only the open key is read without being asked for, because a search may pass all keys.
 export function showKeys() {
   const [, named, prefix = "", key] = location.hash.split("/"),
     keyspace = named ? unescape(named) : "default",
     names = state.keyspaces.filter((k) => k.number !== null).map((k) => k.name);
   const moved = keyspace !== list.keyspace || prefix !== list.prefix;
   offerKeyspaces($("keys-keyspace"), names.includes(keyspace) ? names : [...names, keyspace]);
-  if (!moved && key === list.key && !list.left) return;
+  if (!moved && key === list.key && !list.left) {
+    showRows();
+    return void refreshValue();
+  }
   $("keys-keyspace").value = keyspace;
   list.key = key;
   if (moved) search(keyspace, prefix);
   else if (list.left) loadPage(true);
   list.left = false;
-  markOpenKey();
+  showRows();
   if (key === undefined) closeValue();
-  else openValue(keyspace, key, () => loadPage(true));
+  else openValue(keyspace, key, { changed: () => loadPage(true), read: updateRow });
 }
 
 function find(event) {
   event.preventDefault();
   list.keyspace = null; // The same search is made anew.
-  location.hash = listAddress($("keys-keyspace").value, encodeTyped($("keys-prefix").value));
+  location.hash = listAddress($("keys-keyspace").value, encodePrefix($("keys-prefix").value));
   showKeys();
 }
 

@@ -4,7 +4,8 @@ import { make, state } from "./page.js";
 import { leaderships } from "./ranges.js";
 import { plain, sizeText } from "./text.js";
 
-// Maps the name of a keyspace to the text of its cell, the cell's tooltip, and whether the user was refused.
+const REFUSAL_HOLDS_MS = 60000;
+// Maps the name of a keyspace to the text of its cell, the cell's tooltip, and when the user was refused.
 const counts = new Map();
 
 // Requests one part of a count. That is the whole count if the user may read all keys, because the node then runs DBSIZE.
@@ -15,16 +16,16 @@ async function countOf(keyspace) {
     return { text: "≥ " + plain.format(keys), title: "The Keys page can count all keys that your user may read" };
   } catch (error) {
     if (error instanceof Unauthorized) throw error;
-    return { text: "–", title: "Not counted: " + reason(error), refused: error.problem?.status === 403 };
+    return { text: "–", title: "Not counted: " + reason(error), refusedAt: error.problem?.status === 403 ? Date.now() : 0 };
   }
 }
 
-// Counts one keyspace at a time while `goesOn()`, and calls `counted` after each. It does not repeat a refused request,
-// because the ACL log records every refusal.
+// Counts one keyspace at a time while `goesOn()`, and calls `counted` after each. The ACL log records every refusal,
+// so a refused request is repeated only after a minute, or on the next visit of the page.
 export async function countKeyspaces(goesOn, counted) {
   for (const { name, number } of state.keyspaces) {
     if (!goesOn()) return;
-    if (number === null || counts.get(name)?.refused) continue;
+    if (number === null || Date.now() - counts.get(name)?.refusedAt < REFUSAL_HOLDS_MS) continue;
     counts.set(name, await countOf(name));
     counted();
   }
@@ -46,3 +47,5 @@ export function sizeCell({ name }) {
     title: "The SSTables and memtables of one replica of each range",
   });
 }
+
+window.addEventListener("hashchange", () => counts.forEach((known) => (known.refusedAt = 0)));

@@ -1,7 +1,9 @@
 // Makes a keyspace, changes one, or converts one. The node judges the choices.
-import { ask, askJson, explained } from "./api.js";
+import { askJson, explained } from "./api.js";
+import { askFor, planOf } from "./asker.js";
 import { $, holding, isConvergent as convergent, make, state } from "./page.js";
 import { exactSize, sentence, SIZE_UNITS } from "./text.js";
+import { reworded } from "./wording.js";
 
 const CONVERGENT = ["quorum", "sites"];
 const EVICTIONS = [
@@ -21,6 +23,19 @@ function parseSize(text) {
   return Math.ceil(number * 1024 ** power);
 }
 
+// A rule takes its prefix literally and cannot be removed, so a separator or a wildcard must not slip into it unnoticed.
+function parsePrefixes(text) {
+  const prefixes = text.split(/[\s,]+/).filter(Boolean),
+    pattern = prefixes.find((prefix) => /[*?]/.test(prefix));
+  if (pattern) {
+    const hint = "Write only the start of the keys. \\x2a stands for a real star, and \\x3f for a question mark.";
+    throw Object.assign(new Error(`a prefix is no pattern, so ${pattern} would match no usual key`), {
+      problem: { field: "prefixes", hint },
+    });
+  }
+  return prefixes.map((prefix) => prefix.replace(/\\x([0-7][0-9a-f])/gi, (_, hex) => String.fromCharCode(parseInt(hex, 16))));
+}
+
 // `name`: the member of the request. `fixed`: it is chosen at the creation only. `applies`: to a keyspace with these
 // choices. `converts`: a conversion changes it. `read`: from the keyspace. `write`: for the request. An empty field leaves the choice to the node; only one
 // that is `nullable` can be emptied later.
@@ -29,7 +44,14 @@ const FIELDS = [
   { name: "consensus", label: "Consensus", fixed: true, converts: true, choices: ["raft", "multipaxos", "zab", ...CONVERGENT] },
   { name: "sharding", label: "Sharding", fixed: true, converts: true, choices: ["hash", "whole", "range", "compound"] },
   { name: "ranges", label: "Ranges", fixed: true, most: 1024, usual: "16, or 64 on a leaderless ring", applies: (k) => ["hash", "compound"].includes(k.sharding) },
-  { name: "prefixes", label: "Key prefix", fixed: true, usual: "none, or page:", read: (k) => k.prefixes.join(" "), write: (text) => [text] },
+  {
+    name: "prefixes",
+    label: "Key prefixes",
+    fixed: true,
+    usual: "none, or page:, cart:",
+    read: (k) => k.prefixes.join(", "),
+    write: parsePrefixes,
+  },
   {
     name: "move_keys",
     label: "Move existing keys",
@@ -155,59 +177,49 @@ function request() {
   return body;
 }
 
-// False: the change loses something, and the operator has not read that yet.
-async function mayChange(path, body) {
-  const { loss } = await askJson(path + "?dry_run=true", "PATCH", body);
-  if (!loss) return true;
-  const question = `${sentence(loss)}. Choose Change again to continue.`,
-    wasAsked = $("keyspace-wrong").textContent === question;
-  $("keyspace-wrong").textContent = question;
-  return wasAsked;
+// The question lies over the form, which stays for corrections until the request has succeeded.
+function confirmPlan(plan, send) {
+  askFor({
+    title: $("keyspace-title").textContent,
+    preview: () => plan,
+    button: $("keyspace-yes").textContent,
+    async act() {
+      const answer = await send();
+      $("keyspace-dialog").close();
+      return answer;
+    },
+  });
 }
 
-// False: the operator has not yet read what the job will change. One line has the size of the keyspace, which changes
-// with every write, so only a new line asks again: by the text, a busy keyspace could never be confirmed. An edit of
-// the form removes the lines.
-async function moveKeys(path, body) {
-  const { effect, consequences } = await askJson(path + "?dry_run=true", "POST", body),
-    lines = [sentence(effect) + ".", ...consequences, `Choose ${$("keyspace-yes").textContent} again to begin.`],
-    wasShown = $("keyspace-effects").childElementCount === lines.length;
-  $("keyspace-effects").replaceChildren(...lines.map((line) => make("p", "", line)));
-  if (wasShown) await ask(path, "POST", body);
-  return wasShown;
-}
-
-// False: the form stays open.
-async function send(keyspace, body, converts) {
-  if (converts) return moveKeys(`/v1/keyspaces/${encodeURIComponent(keyspace.name)}/convert`, body);
-  if (body.move_keys) return moveKeys("/v1/keyspaces", body);
-  if (!keyspace) {
-    await ask("/v1/keyspaces", "POST", body);
+// A job that moves keys, and a change that loses or stops something, are confirmed first.
+async function submit(keyspace, body, converts) {
+  const path = "/v1/keyspaces" + (keyspace ? "/" + encodeURIComponent(keyspace.name) : "") + (converts ? "/convert" : ""),
+    changes = keyspace && !converts,
+    send = (query = "") => askJson(path + query, changes ? "PATCH" : "POST", body);
+  if (converts || body.move_keys) return confirmPlan(planOf(await send("?dry_run=true")), send);
+  if (!changes) {
+    await send();
   } else if (Object.keys(body).length > 0) {
-    const path = "/v1/keyspaces/" + encodeURIComponent(keyspace.name);
-    if (!(await mayChange(path, body))) return false;
-    await ask(path, "PATCH", body);
+    const { loss, consequences } = await send("?dry_run=true");
+    if (loss || consequences?.length) return confirmPlan({ text: loss ? sentence(loss) + "." : "", consequences }, send);
+    await send();
   }
-  return true;
+  state.stale = true;
+  $("keyspace-dialog").close();
 }
 
 async function save(keyspace, converts) {
   $("keyspace-yes").disabled = true;
   try {
-    if (await send(keyspace, request(), converts)) {
-      state.stale = true;
-      $("keyspace-dialog").close();
-    }
+    await submit(keyspace, request(), converts);
   } catch (error) {
-    $("keyspace-wrong").textContent = explained(error);
+    $("keyspace-wrong").textContent = reworded(explained(error));
     form.elements.namedItem(error.problem?.field ?? "")?.focus();
   }
   $("keyspace-yes").disabled = false;
 }
 
-function clearMessages() {
-  for (const id of ["keyspace-wrong", "keyspace-effects"]) $(id).replaceChildren();
-}
+const clearMessages = () => $("keyspace-wrong").replaceChildren();
 
 // Null: a new one.
 export function editKeyspace(keyspace, converts = false) {

@@ -1,5 +1,5 @@
 // The Keyspaces page: the contents and settings of each keyspace, and this node's activity for it.
-import { ask, processOf } from "./api.js";
+import { ask, askJson, processOf } from "./api.js";
 import { confirmFirst } from "./asker.js";
 import { countKeyspaces, keyCountCell, sizeCell } from "./keyspace_contents.js";
 import { durabilityName, editKeyspace } from "./keyspace_form.js";
@@ -41,9 +41,15 @@ function nameCell({ name, number, writes_blocked: blocked }) {
   return cell;
 }
 
+// Quotes show the blanks at the ends of a prefix.
+function prefixesCell({ prefixes }) {
+  const lines = prefixes.map((prefix) => make("code", "", /\s/.test(prefix) ? JSON.stringify(prefix) : prefix));
+  return holding("td", "prefixes", ...(lines.length ? lines : ["–"]));
+}
+
 function deleteKeyspace({ name, ranges }) {
   const text = `All keys in its ${count(ranges, "range")} are deleted, on every node. Only a backup brings them back.`;
-  confirmFirst("Delete keyspace " + name, text, () => ask("/v1/keyspaces/" + encodeURIComponent(name), "DELETE"), name);
+  confirmFirst("Delete keyspace " + name, text, () => askJson("/v1/keyspaces/" + encodeURIComponent(name), "DELETE"), name);
 }
 
 // A cluster with fewer nodes keeps fewer copies than the keyspace asks for.
@@ -74,6 +80,7 @@ function keyspaceRow(k) {
     "tr",
     "",
     nameCell(k),
+    prefixesCell(k),
     make("td", "num", k.number ?? "–"),
     keyCountCell(k),
     sizeCell(k),

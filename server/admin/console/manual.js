@@ -1,12 +1,14 @@
 // Shows the manual that is built into this node, so it matches the node's version and needs no other server.
-// An address is /manual#PAGE or /manual#PAGE:ANCHOR, where PAGE is the path in docs/ without ".md".
+// An address is /manual#PAGE or /manual#PAGE:ANCHOR, where PAGE is the path in docs/ without ".md". A search is /manual#?WORDS.
 import { ask, explained } from "./api.js";
+import { searchResults, sectionsOf } from "./manual_search.js";
 import { renderMarkdown } from "./markdown.js";
 import { $, holding, linkTo, make } from "./page.js";
 
 const INDEX = "README";
 const ROOT = "file:///docs/"; // Relative links are resolved against this, and it is never requested.
 let shownPage = null;
+let sections = null; // Those of all pages, from the first search on.
 
 const fileAddress = (path) => "/manual/file?" + new URLSearchParams({ path });
 const readPage = async (page) => (await ask(fileAddress(page + ".md"))).text();
@@ -46,26 +48,45 @@ function markCurrentPage() {
     $("contents").scrollTop = current.offsetTop - $("contents").clientHeight / 2;
 }
 
+const renderPage = async (page) => renderMarkdown(await readPage(page), targetsOf(page));
+
+async function search(words) {
+  await contentsShown;
+  const pages = new Set([...$("contents").querySelectorAll("a[href^='#']")].map((link) => link.hash.slice(1)));
+  sections ??= (await Promise.all([...pages].map(async (page) => sectionsOf(page, await renderPage(page))))).flat();
+  $("manual-words").value = words;
+  return searchResults(sections, words);
+}
+
+// The browser restores a position before the page of that address has arrived, so each entry of the history keeps its own.
+const keepPosition = () => history.replaceState({ top: scrollY }, "");
+
 async function followAddress() {
   const address = location.hash,
+    top = history.state?.top,
     [named, anchor] = address.slice(1).split(":"),
     page = named || INDEX;
   if (page !== shownPage) {
-    const text = await readPage(page).catch((error) => error);
+    const content = page.startsWith("?") ? search(new URLSearchParams("q=" + page.slice(1)).get("q")) : renderPage(page),
+      elements = await content.catch((error) => error);
     if (address !== location.hash) return;
-    const failed = text instanceof Error;
+    const failed = elements instanceof Error;
     shownPage = failed ? null : page;
-    $("text").replaceChildren(
-      ...(failed ? [make("p", "notice error", explained(text))] : renderMarkdown(text, targetsOf(page))),
-    );
+    $("text").replaceChildren(...(failed ? [make("p", "notice error", explained(elements))] : elements));
     document.title = $("text").querySelector("h1")?.textContent.concat(" · Cairn") ?? "Cairn";
     markCurrentPage();
   }
   const heading = [...$("text").querySelectorAll("[data-anchor]")].find((one) => one.dataset.anchor === anchor);
-  if (heading) heading.scrollIntoView();
-  else scrollTo(0, 0);
+  if (heading && top === undefined) heading.scrollIntoView();
+  else scrollTo(0, top ?? 0);
 }
 
+const contentsShown = showNavigation().catch((error) => $("contents").replaceChildren(explained(error)));
+history.scrollRestoration = "manual";
+for (const kind of ["scrollend", "click", "submit"]) addEventListener(kind, keepPosition, { capture: true });
 window.addEventListener("hashchange", followAddress);
+$("manual-search").addEventListener("submit", (event) => {
+  event.preventDefault();
+  location.hash = "?" + encodeURIComponent($("manual-words").value.trim());
+});
 followAddress();
-showNavigation().catch((error) => $("contents").replaceChildren(explained(error)));

@@ -1,7 +1,8 @@
 // A card for each node.
 import { consoleUrl } from "./addresses.js";
-import { buttons, explain } from "./asker.js";
+import { explain } from "./asker.js";
 import { $, colour, holding, make, nameBeside, nodeLabel, state } from "./page.js";
+import { buttons } from "./placement.js";
 import { keyed, redraw } from "./redraw.js";
 import { age, bytes, clock, count, short } from "./text.js";
 
@@ -59,7 +60,7 @@ export function showNodes(nodes, led) {
 function nodeButtons({ id, membership, peer_addr: address }) {
   const path = `/v1/nodes/${id}/`,
     first = membership === "up" ? ["Drain", path + "drain"] : ["Resume", path + "resume"];
-  const second = ["Decommission", path + "decommission", {}, "admin"];
+  const second = ["Decommission", path + "decommission", null, "admin"];
   const actions = membership === "lost" ? [] : membership === "leaving" ? [first] : [first, second];
   return buttons("node " + id, actions, `${nodeLabel(id)} at ${address}`);
 }

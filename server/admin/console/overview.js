@@ -74,14 +74,16 @@ export function showGlance(cluster, jobs) {
   );
   if (jobs.length === 0) return say("glance-jobs", "None", "no moves, splits or backups");
   const main = count(jobs.length, "job") + (blocked.length ? `, ${blocked.length} blocked` : "");
-  say("glance-jobs", main, sentence((blocked[0] ?? jobs[0]).text), blocked.length ? "warn" : "");
+  say("glance-jobs", main, sentence((blocked[0] ?? jobs[0]).title), blocked.length ? "warn" : "");
 }
 
 export async function showBackupsAtAGlance() {
   const stores = await askJson("/v1/backup-schedules"),
     newest = Math.max(0, ...stores.map((store) => store.last_good_ms ?? 0)),
+    corrupt = stores.find((store) => store.corruption),
     late = stores.find((store) => store.overdue || store.failure);
   if (stores.length === 0) return say("glance-backups", "None", "no store is configured");
+  if (corrupt) return say("glance-backups", "Corrupt", "the newest one in the store " + corrupt.store, "bad");
   const main = newest ? age(Math.max(0, Date.now() - newest) / 1000) + " ago" : "None yet";
   const usual = stores.some((store) => store.every) ? "on schedule" : "only on request";
   const detail = late ? `the store ${late.store} ${late.failure ? "has failed" : "is overdue"}` : usual;

@@ -1,7 +1,7 @@
 // What the parts of the page share: what is known of the cluster, and how elements are made. Text stays text.
 
 // `order`: a node's place among the others, for its colour. `stale`: the ranges have changed by a request.
-// `gone`: this node no longer tells how the cluster is.
+// `page`: the name of the page that shows. `gone`: this node no longer tells how the cluster is.
 // `rangeCount`: all ranges with the system range, as every total of ranges in the console counts them.
 export const state = {
   nodes: [],
@@ -11,6 +11,7 @@ export const state = {
   order: new Map(),
   stale: false,
   gone: false,
+  page: "",
 };
 export const isConvergent = (keyspace) => ["quorum", "sites"].includes(keyspace?.consensus);
 export const keyspaceNamed = (name) => state.keyspaces.find((keyspace) => keyspace.name === name);

@@ -1,19 +1,28 @@
 // The table of ranges.
 import { ask, askJson, reason } from "./api.js";
-import { actionButtons, buttons } from "./asker.js";
 import { menuButton } from "./menu.js";
 import { $, holding, isConvergent, keyspaceNamed, make, nodeLabel, nodeName, state } from "./page.js";
+import { actionButtons, buttons, nodeChoice } from "./placement.js";
 import { fillTable, markSorting, sortOnClick } from "./tables.js";
-import { boundsText, bytes, count, plain, short } from "./text.js";
+import { boundsText, bytes, count, plain, sentence, short } from "./text.js";
 
 const ROWS = 50;
 const OUTAGE_WAIT_MS = 300; // for leaders that the node already knows to be missing
-const table = { sort: ["id", 1], rows: ROWS, found: null, complete: false };
+// `sought` is the query for the range of a key, and `found` is that range.
+const table = { sort: ["id", 1], rows: ROWS, sought: null, found: null, complete: false };
+
+// A split or a merge gives the key another range, so each refresh asks again.
+async function locateKey() {
+  const { sought } = table,
+    found = sought && (await askJson("/v1/ranges?" + sought)).id;
+  if (sought === table.sought) table.found = found;
+}
 
 // The first time, `shown` is called after each page.
 export async function loadRanges(outage, shown) {
   const all = [],
     first = !table.complete;
+  await locateKey().catch(() => (table.found = null));
   for (let path = "/v1/ranges?limit=500" + (outage ? "&wait_ms=" + OUTAGE_WAIT_MS : ""); path;) {
     const reply = await ask(path);
     all.push(...(await reply.json()));
@@ -33,26 +42,23 @@ export function leaderships(ranges = state.ranges) {
   return led;
 }
 
-// Returns what an operator can do with a range, in the form that actionButtons() takes.
+function splitField({ slots }) {
+  const input = Object.assign(make("input"), { placeholder: "the middle", autocomplete: "off", spellcheck: false });
+  Object.assign(input, slots ? { name: "slot", inputMode: "numeric" } : { name: "key" });
+  return holding("label", "", `First ${input.name} of the new range `, input);
+}
+
+// Returns the actions that the node offers for a range, in the form that actionButtons() takes.
 function rangeActions(range) {
-  if (range.id === 0) return [];
-  const path = `/v1/ranges/${range.id}/`,
-    holders = range.replicas.map((r) => r.node);
-  const others = state.nodes.map((n) => n.id).filter((id) => !holders.includes(id));
-  const keyspace = keyspaceNamed(range.keyspace);
-  const keepsBounds = keyspace && (keyspace.consensus !== "raft" || keyspace.sharding === "whole");
-  return [
-    ...(keepsBounds
-      ? []
-      : [
-          ["Split", path + "split"],
-          ["Merge", path + "merge"],
-        ]),
-    ["Move", path + "move", { from: holders, to: others }],
-    ...(isConvergent(keyspace)
-      ? []
-      : [["Transfer", path + "transfer", { to: holders.filter((id) => id !== range.leader?.node) }]]),
-  ];
+  const holders = range.replicas.map((r) => r.node),
+    others = state.nodes.map((n) => n.id).filter((id) => !holders.includes(id)),
+    followers = holders.filter((id) => id !== range.leader?.node);
+  const fields = {
+    split: () => [splitField(range)],
+    move: () => [nodeChoice("from", holders), nodeChoice("to", others)],
+    transfer: () => [nodeChoice("to", followers)],
+  };
+  return range.actions.map((name) => [sentence(name), `/v1/ranges/${range.id}/${name}`, fields[name]]);
 }
 
 export const rangeButtons = (range) => buttons("range " + range.id, rangeActions(range));
@@ -63,10 +69,11 @@ function menuCell(range) {
   const name = "range " + range.id,
     asMenuItem = (button) => Object.assign(button, { textContent: MENU_TEXTS[button.textContent] }),
     makeItems = () => actionButtons(name, rangeActions(range)).map(asMenuItem);
-  return holding("td", "menu-cell", range.id === 0 ? "" : menuButton("Actions for " + name, makeItems));
+  return holding("td", "menu-cell", range.actions.length === 0 ? "" : menuButton("Actions for " + name, makeItems));
 }
 
-const farthest = (range) => Math.max(0, ...range.replicas.map((r) => r.lag));
+// A new leader knows nothing of a replica that it has never reached, and would count its whole log as that one's lag.
+const farthest = (range) => Math.max(0, ...range.replicas.filter((r) => r.reachable).map((r) => r.lag));
 const ORDER = {
   id: (r) => r.id,
   slot: (r) => (r.slots ? r.slots[0] : -1),
@@ -85,9 +92,11 @@ function fits(range, words, wantedState) {
   if (named.length > 0) return range.replicas.some((r) => named.includes(r.node));
   const node = /^node\s*(\d+)$/.exec(words);
   if (node) return range.replicas.some((r) => r.node === Number(node[1]));
-  if (!/^\d+$/.test(words)) return words === "" || range.keyspace.includes(words) || range.state.includes(words);
-  const number = Number(words);
-  return range.id === number || (range.slots && number >= range.slots[0] && number <= range.slots[1]);
+  const [, what, digits] = /^(range|slot)?\s*(\d+)$/.exec(words) ?? [];
+  if (!digits) return range.keyspace.toLowerCase().includes(words) || range.state.includes(words);
+  const number = Number(digits),
+    hasSlot = range.slots && number >= range.slots[0] && number <= range.slots[1];
+  return (what !== "slot" && range.id === number) || (what !== "range" && hasSlot);
 }
 
 function rangeRow(range) {
@@ -167,14 +176,12 @@ export function showRanges() {
 async function findKey(event) {
   event.preventDefault();
   const key = $("key").value;
-  table.found = null;
-  if (key !== "") {
-    try {
-      table.found = (await askJson(`/v1/ranges?${new URLSearchParams({ keyspace: $("keyspace").value, key })}`)).id;
-    } catch (error) {
-      $("n-ranges").textContent = reason(error);
-      return;
-    }
+  table.sought = key === "" ? null : new URLSearchParams({ keyspace: $("keyspace").value, key });
+  try {
+    await locateKey();
+  } catch (error) {
+    $("n-ranges").textContent = reason(error);
+    return;
   }
   showRanges();
 }
@@ -189,7 +196,7 @@ $("state").addEventListener("change", () => {
 });
 $("by-key").addEventListener("submit", findKey);
 $("key").addEventListener("input", (event) => {
-  if (event.target.value === "" && table.found !== null) findKey(event);
+  if (event.target.value === "" && table.sought !== null) findKey(event);
 });
 $("more").addEventListener("click", () => {
   table.rows += 4 * ROWS;

@@ -65,12 +65,9 @@ function drawWalk({ points }, range) {
   return [...marks, drawn("text", { y: 38 }, "next after range " + range.id)];
 }
 
-function describeKey({ key, keyspace }, range) {
-  if (!key || (key.keyspace === keyspace && key.range !== range.id)) return [];
-  const way =
-    key.keyspace === keyspace
-      ? `slot ${key.slot} → range ${range.id} → ${(360 * range.at).toFixed(1)}° on the ring`
-      : "A prefix rule stores it in the keyspace " + key.keyspace;
+function describeKey({ key }, range) {
+  if (key?.range !== range.id) return [];
+  const way = `slot ${key.slot} → range ${range.id} → ${(360 * range.at).toFixed(1)}° on the ring`;
   return [make("dt", "", "The key"), make("dd", "", way)];
 }
 
@@ -132,7 +129,9 @@ function drawRing() {
   $("ring-range").hidden = ring.ranges.length === 0;
   redraw($("ring-range"), ...ring.ranges.map(({ id }) => new Option("Range " + id, id)));
   $("ring-range").value = shown.range;
-  redraw($("ring-chosen"), ...describeRange(chosen));
+  const isDiverted = ring.key && ring.keyspace !== $("ring-keyspace").value,
+    note = isDiverted ? make("p", "", `A prefix rule stores the key in the keyspace ${ring.keyspace}.`) : "";
+  redraw($("ring-chosen"), note, ...describeRange(chosen));
   $("ring-rule").textContent = describeRule(ring);
 }
 
@@ -147,9 +146,12 @@ export async function showRing() {
     state.keyspaces.map((k) => k.name),
   );
   const key = $("ring-key").value,
-    query = "keyspace=" + encodeURIComponent($("ring-keyspace").value) + (key && "&key=" + encodeURIComponent(key));
-  const ring = await askJson("/v1/ring?" + query);
-  if (ring.keyspace !== $("ring-keyspace").value || key !== $("ring-key").value) return;
+    keyspace = $("ring-keyspace").value,
+    askRing = (name) => askJson("/v1/ring?" + new URLSearchParams({ keyspace: name, ...(key && { key }) }));
+  let ring = await askRing(keyspace);
+  // The replicas of a key are those of the keyspace that holds it.
+  if (ring.key && ring.key.keyspace !== keyspace) ring = await askRing(ring.key.keyspace);
+  if (keyspace !== $("ring-keyspace").value || key !== $("ring-key").value) return;
   // The user may look at another range while a key is typed. Only a new key, or a new range for it, takes that back.
   const followed = `${key} ${ring.key?.range}`;
   choose({ ring, followed, range: followed === shown.followed ? shown.range : (ring.key?.range ?? shown.range) });

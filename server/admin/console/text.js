@@ -31,6 +31,13 @@ export function age(s) {
   if (s < 172800) return Math.floor(s / 3600) + " h";
   return Math.floor(s / 86400) + " days";
 }
+// An age is rounded down. That would make an expiry of 3 days read "2 days" a moment after it was set.
+export function expiryText(ms) {
+  if (ms === null) return "never";
+  if (ms <= 0) return "expired";
+  const unit = ms < 120e3 ? 1 : ms < 7200e3 ? 60 : ms < 172800e3 ? 3600 : 86400;
+  return "in " + age(unit * Math.max(1, Math.round(ms / 1000 / unit)));
+}
 export const count = (n, one, many) => plain.format(n) + " " + (n === 1 ? one : many || one + "s");
 export const sentence = (text) => text[0].toUpperCase() + text.slice(1);
 export function clock(second) {

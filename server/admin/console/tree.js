@@ -1,6 +1,6 @@
 // The LSM tree of one replica, what it costs, and its flushes and compactions while the page watches.
-import { ask, askJson, explained } from "./api.js";
-import { explain } from "./asker.js";
+import { askJson } from "./api.js";
+import { startJob } from "./asker.js";
 import { $, holding, make, nodeLabel, pathOn, state } from "./page.js";
 import { keyed, redraw } from "./redraw.js";
 import { count, sizeText, timeOfDay } from "./text.js";
@@ -151,8 +151,6 @@ export async function showTree(range, holders) {
 
 for (const what of ["flush", "compact"]) {
   $("tree-" + what).addEventListener("click", () => {
-    ask(pathOn(watched.node, `/v1/storage/${what}?range=${watched.range}`), "POST").catch((error) =>
-      explain("The request failed", explained(error)),
-    );
+    startJob(askJson(pathOn(watched.node, `/v1/storage/${what}?range=${watched.range}`), "POST"));
   });
 }

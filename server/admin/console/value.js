@@ -4,13 +4,29 @@ import { byteCount, bytesElement, encodedOf, hexDump } from "./bytes.js";
 import { isJsonContainer, JSON_START, layOutJson } from "./json_layout.js";
 import { changeExpiry, deleteKey } from "./key_changes.js";
 import { $, holding, linkTo, make } from "./page.js";
+import { redraw } from "./redraw.js";
 import { fillTable } from "./tables.js";
-import { age, count, plain, sizeText } from "./text.js";
+import { count, expiryText, plain, sizeText } from "./text.js";
 
 // `cursors` has the cursor of each page up to the one that shows. Only the request with the newest `turn` counts.
 // `jsonAt` tells for some offsets where the text of a document stands there.
-const open = { keyspace: "", key: "", cursors: [""], page: null, hex: null, raw: false, jsonAt: new Map(), turn: 0 };
-let onKeyChanged = null;
+// `whole`: the user has asked for the long elements of this page. `refreshAt` is Infinity while no refresh is wanted.
+const open = {
+  keyspace: "",
+  key: "",
+  cursors: [""],
+  page: null,
+  hex: null,
+  raw: false,
+  whole: false,
+  jsonAt: new Map(),
+  turn: 0,
+  refreshAt: Infinity,
+};
+let listeners = null;
+// A refresh waits this many times as long as the last read took, so that a large value makes little load.
+const IDLE_PER_READ = 20,
+  IDLE_MAX_MS = 10000;
 
 function excerpt(string) {
   if (string === null) return make("span", "count", "(behind an element that is too long)");
@@ -118,7 +134,8 @@ function showString({ offset, value }) {
     readable = json === null || open.raw ? encoded : encodeURIComponent(json);
   $("value-hex").ariaPressed = String(hex);
   Object.assign($("value-raw"), { hidden: json === null, ariaPressed: String(open.raw) });
-  $("value").replaceChildren(
+  redraw(
+    $("value"),
     hex ? make("pre", "hex", hexDump(encoded, offset)) : holding("pre", "", bytesElement(readable, true)),
   );
   const shown = value.cut ? byteCount(encoded) : value.bytes,
@@ -133,18 +150,21 @@ function showFacts({ keyspace, key }, type) {
     ["Type", key.type],
     ["Length", key.length === null ? "–" : count(key.length, ...type.counts)],
     ["Size", key.bytes === null ? "–" : sizeText(key.bytes)],
-    ["Expires", key.ttl_ms === null ? "never" : "in " + age(key.ttl_ms / 1000)],
+    ["Expires", expiryText(key.ttl_ms)],
     ["Range", key.range === null ? "–" : linkTo("#range/" + key.range, `${key.range} of ${keyspace}`)],
   ];
-  $("value-facts").replaceChildren(
+  redraw(
+    $("value-facts"),
     ...facts.map(([term, text]) => holding("div", "", make("dt", "", term), holding("dd", "", text))),
   );
 }
 
 function forgetFacts() {
-  $("value-facts").replaceChildren();
+  redraw($("value-facts"));
   $("value-changes").hidden = true;
 }
+
+const hasCutText = (part) => part instanceof Object && (part.cut === true || Object.values(part).some(hasCutText));
 
 function showValue() {
   const { key, items, next } = open.page,
@@ -158,39 +178,46 @@ function showValue() {
   $("value-changes").hidden = false;
   showGroups(open.page.groups);
   $("value-hex").hidden = key.type !== "string";
+  $("value-whole").hidden = open.whole || !type.columns || !hasCutText(items);
   $("value-jump").hidden = whole || !type.from;
   $("value-from").placeholder = "Go to " + type.from;
   $("value-previous").disabled = open.cursors.length === 1;
   $("value-next").disabled = next === null;
   if (!type.columns) return showString(items[0]);
-  $("value").replaceChildren(itemsTable(items, type.columns));
+  redraw($("value"), itemsTable(items, type.columns));
   $("value-status").textContent =
     (whole ? "All " : "") + count(items.length, ...(type.rows ?? type.counts)) + (whole ? "" : " on this page");
 }
 
 function showInstead(text) {
   $("value-status").textContent = "";
-  $("value-hex").hidden = $("value-raw").hidden = $("value-jump").hidden = $("value-groups").hidden = true;
+  for (const name of ["hex", "raw", "whole", "jump", "groups"]) $("value-" + name).hidden = true;
   $("value-previous").disabled = open.cursors.length === 1;
-  $("value").replaceChildren(make("p", "empty", text));
+  redraw($("value"), make("p", "empty", text));
 }
 
-async function loadValue() {
-  const turn = ++open.turn;
+// The ACL log records every refusal, so a refused key is not refreshed.
+async function readValue() {
+  const turn = ++open.turn,
+    began = performance.now(),
+    { keyspace, key, whole } = open;
+  open.refreshAt = Infinity;
+  const page = await askJson("/v1/keys/value", "POST", { keyspace, key, whole, cursor: open.cursors.at(-1) }).catch((error) => error);
+  if (turn !== open.turn) return;
+  if (page.problem?.status !== 403) open.refreshAt = performance.now() + Math.min(IDLE_PER_READ * (performance.now() - began), IDLE_MAX_MS);
+  if (page instanceof Error) return showInstead(explained(page));
+  open.page = page;
+  showValue();
+  listeners.read(page.key);
+}
+
+export const refreshValue = () => performance.now() >= open.refreshAt && readValue();
+
+function loadValue(whole = false) {
+  open.whole = whole;
   $("value-previous").disabled = $("value-next").disabled = true;
-  try {
-    const page = await askJson("/v1/keys/value", "POST", {
-      keyspace: open.keyspace,
-      key: open.key,
-      cursor: open.cursors.at(-1),
-    });
-    if (turn !== open.turn) return;
-    open.page = page;
-    showValue();
-    $("value").scrollTop = 0;
-  } catch (error) {
-    if (turn === open.turn) showInstead(explained(error));
-  }
+  if (!whole) $("value").scrollTop = 0;
+  readValue();
 }
 
 function turnTo(cursor) {
@@ -198,9 +225,10 @@ function turnTo(cursor) {
   loadValue();
 }
 
-// `key` is percent-encoded. `changed` runs after the user has deleted the key or changed its expiry.
-export function openValue(keyspace, key, changed) {
-  onKeyChanged = changed;
+// `key` is percent-encoded. `on.changed` runs after the user has deleted the key or changed its expiry, and `on.read`
+// gets the key's description after each read.
+export function openValue(keyspace, key, on) {
+  listeners = on;
   Object.assign(open, { keyspace, key, cursors: [""], page: null, hex: null, jsonAt: new Map([[0, JSON_START]]) });
   $("value-card").hidden = false;
   $("value-key").replaceChildren(bytesElement(key));
@@ -213,16 +241,18 @@ export function openValue(keyspace, key, changed) {
 
 export function closeValue() {
   ++open.turn;
+  open.refreshAt = Infinity;
   $("value-card").hidden = true;
 }
 
 function showChange() {
   loadValue();
-  onKeyChanged();
+  listeners.changed();
 }
 
-$("value-delete").addEventListener("click", () => deleteKey(open.keyspace, open.key, showChange));
-$("value-expire").addEventListener("click", () => changeExpiry(open.keyspace, open.key, open.page.key.ttl_ms, showChange));
+$("value-delete").addEventListener("click", () => deleteKey(open.page.keyspace, open.key, showChange));
+$("value-expire").addEventListener("click", () => changeExpiry(open.page.keyspace, open.key, open.page.key.ttl_ms, showChange));
+$("value-whole").addEventListener("click", () => loadValue(true));
 $("value-next").addEventListener("click", () => turnTo(open.page.next));
 $("value-previous").addEventListener("click", () => {
   open.cursors.pop();

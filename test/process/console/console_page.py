@@ -5,7 +5,8 @@ import os
 import urllib.parse
 
 from harness.browser import Browser
-from harness.cluster import expect
+from harness.busy_client import BusyClient, stop_all
+from harness.cluster import expect, wait_for
 
 SHOTS = os.environ.get("CAIRN_SCREENSHOTS", "")
 MARKUP = "<img/src=x>"
@@ -61,6 +62,40 @@ def look_at(browser, workspace, name, *selectors):
 
 def shows(browser, selector, text, limit=40):
     browser.until("document.querySelector(%s)?.innerText.includes(%s)" % (json.dumps(selector), json.dumps(text)), "%s in %s" % (text, selector), limit)
+
+
+def rows_of(browser, table):
+    """Each row of a table, as a mapping from its column names to the texts of its cells."""
+    return browser.value("[...document.querySelectorAll('#%s tbody tr')].map((row) => Object.fromEntries([...row.cells].map((cell) => "
+                         "[cell.dataset.name, cell.innerText])))" % table)
+
+
+def column_of(browser, table, name):
+    return [row[name] for row in rows_of(browser, table)]
+
+
+def refreshed(browser, path):
+    """Waits until the page has shown a new answer for `path`. It asks again only after it has shown the last one."""
+    def asked():
+        browser.value("0")  # The browser's events arrive with its answers.
+        return sum(urllib.parse.urlsplit(url).path == path for url in browser.requests())
+    before = asked()
+    hurry = "import('/console/page.js').then((page) => page.state.stale = true)"
+    wait_for(lambda: browser.value(hurry) and asked() >= before + 2, "a refresh of " + path, 40, 0.1)
+
+
+@contextlib.contextmanager
+def writing(node, prefix):
+    """An application writes new keys meanwhile, each of which must succeed. Yields its client."""
+    def write(client, number):
+        reply = client.pipeline([("SET", "%s%d" % (prefix, number), "x" * 200), ("BLPOP", prefix + "pace", 0.003)])[0]
+        expect(reply == b"OK", "SET answers %r" % (reply,))
+    application = BusyClient(node.client, write)
+    try:
+        yield application
+    finally:
+        errors = stop_all([application])
+    expect(application.done > 0 and not errors, "the application has met %s" % errors[:3])
 
 
 @contextlib.contextmanager

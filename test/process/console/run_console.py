@@ -619,20 +619,20 @@ def keeps_backups(workspace):
         client("SET", "a", 1)
     browser = Browser(workspace.path)
 
-    def click(selector, shows):
+    def click(selector, place, text):
         browser.click(selector)
-        browser.until("document.querySelector('#backups-card').innerText.includes(%s)" % json.dumps(shows), shows)
+        shows(browser, place, text)
 
     try:
         browser.size(390, 800, mobile=True)
         browser.open("http://127.0.0.1:%d/#jobs" % node.admin)
-        click("#new-backup", "is complete")
-        click("#backups [aria-label^=Restore]", "From 2")
-        browser.enter("#restore-keyspace", "default")
-        browser.enter("#restore-as", "copy")
+        click("#new-backup", "#followed-jobs", "is complete")
+        click("#backups [aria-label^=Restore]", "#asker-name", "Restore backup 2")
+        browser.enter("#asker [name=keyspace]", "default")
+        browser.enter("#asker [name=as]", "copy")
         fits(browser, 390)
         shoot(browser, workspace, "backups-phone")
-        click("#restore-form button", "is restored: copy")
+        click("#asker-yes", "#followed-jobs", "is restored: copy")
         cairnd_at(node, "backup", "schedule", "--before-flush")
         with node.client_connection() as client:
             client("FLUSHALL")

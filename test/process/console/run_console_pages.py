@@ -9,7 +9,7 @@ import pathlib
 import re
 import subprocess
 
-from console_page import MARKUP, console_of, look_at, shows
+from console_page import MARKUP, column_of, console_of, look_at, refreshed, rows_of, shows
 from harness.admin_api import TOKEN, ask, single
 from harness.cluster import ROOT, Cluster, expect, http_get, wait_for
 from harness.logins import SECRET, set_user
@@ -26,21 +26,6 @@ REWRITE_ANSWERS = """{
 
 def get(node, path):
     return json.loads(http_get(node.admin, path))
-
-
-def rows_of(browser, table):
-    """Each row of a table, as a mapping from its column names to the texts of its cells."""
-    return browser.value("[...document.querySelectorAll('#%s tbody tr')].map((row) => Object.fromEntries([...row.cells].map((cell) => "
-                         "[cell.dataset.name, cell.innerText])))" % table)
-
-
-def column_of(browser, table, name):
-    return [row[name] for row in rows_of(browser, table)]
-
-
-def press(browser, key, code):
-    for kind in ("keyDown", "keyUp"):
-        browser.call("Input.dispatchKeyEvent", type=kind, key=key, windowsVirtualKeyCode=code)
 
 
 def configuration(workspace):
@@ -91,6 +76,8 @@ def api_reference(workspace):
         browser.value("document.querySelectorAll('.operation').forEach((operation) => operation.open = true)")
         browser.until("document.querySelectorAll('.operation pre').length === %d" % len(listed), "the details of every operation")
         expect(not re.search(r"undefined|\[object", browser.text("#operations")), "a description is not rendered")
+        empty = browser.value("[...document.querySelectorAll('.operation pre')].map((e) => e.textContent).filter((text) => /'\\{\\}'$/.test(text))")
+        expect(not empty, "examples with an empty body: %s" % empty)
         browser.enter("#api-search", "post keys/expire")
         shows(browser, "#n-operations", "1 of")
         shows(browser, ".operation:not([hidden])", "ttl_ms")
@@ -227,12 +214,11 @@ def range_menu(workspace):
         expect(browser.value("[...document.querySelectorAll('#ranges tbody tr')].map((row) => row.querySelectorAll('button').length)") == [0, 1, 1, 1, 1],
                "each range but the system range has one button")
         expect(set(column_of(browser, "ranges", "Leader")) == {"node 1"}, "a name that repeats the number: %s" % column_of(browser, "ranges", "Leader"))
-        browser.value("window.oldRow = document.querySelector('#ranges tbody tr'); 0")
-        browser.until("!oldRow.isConnected", "the table is redrawn")
+        refreshed(browser, "/v1/ranges")
         expect(focused() == "Split range 2", "the menu has lost the focus to %s" % focused())
-        press(browser, "ArrowUp", 38)
+        browser.press_key("ArrowUp", 38)
         expect(focused() == "Transfer range 2", "the last item is %s" % focused())
-        press(browser, "Escape", 27)
+        browser.press_key("Escape", 27)
         expect(focused() == "Actions for range 2" and not browser.value("menu.checkVisibility()"), "after Escape the focus is on %s" % focused())
         browser.click("[aria-label='Actions for range 2']")
         browser.click("[aria-label='Split range 2']")
@@ -285,15 +271,15 @@ def hot_key_under_load(workspace):
 
 
 def moves_keys(workspace):
-    """The form shows what a move or a conversion will change, and begins the job only at the second click."""
+    """The form shows what a move or a conversion will change, and begins the job only when that is confirmed."""
     node = Cluster(workspace.path, 1).start().nodes[0]
     with node.client_connection() as client, console_of(workspace, node, "#keyspaces") as browser:
         def confirm(consequence, job):
             browser.click("#keyspace-yes")
-            shows(browser, "#keyspace-effects", consequence)
-            look_at(browser, workspace, job, "#keyspace-effects p")
+            shows(browser, "#asker-consequences", consequence)
+            look_at(browser, workspace, job, "#asker-consequences li")
             expect(job not in [one["id"] for one in get(node, "/v1/jobs?all=true")], "the job has begun without confirmation")
-            browser.click("#keyspace-yes")
+            browser.click("#asker-yes")
             wait_for(lambda: has_ended(job), "the end of " + job)
 
         def has_ended(job):

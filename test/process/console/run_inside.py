@@ -198,8 +198,8 @@ def check_new_keyspace(browser, workspace, node):
     browser.enter("[name=max_bytes]", "1.5 GiB")
     browser.enter("[name=eviction]", "allkeys-lfu")
     browser.click("#keyspace-yes")
-    shows(browser, "#keyspace-wrong", "can lose acknowledged writes")
-    browser.click("#keyspace-yes")
+    shows(browser, "#asker-text", "can lose acknowledged writes")
+    browser.click("#asker-yes")
     shows(browser, "#keyspaces", "stcs")
     shows(browser, "#keyspaces", "allkeys-lfu")
     made = get(node, "/v1/keyspaces/pages")
@@ -238,12 +238,12 @@ def check_retention(browser, node):
     browser.enter("[name=replication_factor]", "")
     expect(not browser.value("document.querySelector('#keyspace-form').checkValidity()"), "an emptied number of copies passes")
     browser.enter("[name=replication_factor]", str(get(node, "/v1/keyspaces/heat")["replication_factor"]))
-    for retention, says in (("", "can be changed, but not removed"), ("2w", "drops all that is older than 14d")):
+    for retention, place, says in (("", "#keyspace-wrong", "can be changed, but not removed"), ("2w", "#asker-text", "drops all that is older than 14d")):
         browser.enter("[name=retention]", retention)
         browser.click("#keyspace-yes")
-        shows(browser, "#keyspace-wrong", says)
+        shows(browser, place, says)
     expect(get(node, "/v1/keyspaces/heat")["retention"] == "30d", "a change before the answer")
-    browser.click("#keyspace-yes")
+    browser.click("#asker-yes")
     wait_for(lambda: get(node, "/v1/keyspaces/heat")["retention"] == "14d", "the shorter retention")
 
 

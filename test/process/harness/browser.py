@@ -1,5 +1,6 @@
 """A headless Chromium, driven over its DevTools protocol: WebSocket frames over a socket, nothing else needed."""
 import base64
+import contextlib
 import json
 import os
 import re
@@ -145,6 +146,20 @@ class Browser:
         """Types into a field, and presses Enter."""
         self.enter(selector, value)
         self.reach(selector, PRESS_ENTER)
+
+    def press_key(self, key, code):
+        """Sends a key to whatever has the focus."""
+        self.call("Input.dispatchKeyEvent", type="keyDown", key=key, windowsVirtualKeyCode=code, text="\r" if key == "Enter" else "")
+        self.call("Input.dispatchKeyEvent", type="keyUp", key=key, windowsVirtualKeyCode=code)
+
+    @contextlib.contextmanager
+    def mouse_down(self, selector, clicks=1):
+        """Holds the mouse button on an element, and releases it at the same place. With 2 `clicks` it is the end of a double click."""
+        self.reach(selector, "(element) => { window.pressedBox = element.getBoundingClientRect(); }")
+        x, y = self.value("[pressedBox.x + pressedBox.width / 2, pressedBox.y + pressedBox.height / 2]")
+        self.call("Input.dispatchMouseEvent", type="mousePressed", x=x, y=y, button="left", clickCount=clicks)
+        yield
+        self.call("Input.dispatchMouseEvent", type="mouseReleased", x=x, y=y, button="left", clickCount=clicks)
 
     def reach(self, selector, act, limit=20):
         """Fails unless the element becomes visible, enabled and uncovered within `limit` seconds."""
