@@ -30,6 +30,24 @@ LABELS_FIT = """[...document.querySelectorAll('#drawing .entry')].every((cell) =
   cell.querySelector('text').getBBox().width <= cell.querySelector('rect').getBBox().width)"""
 
 
+# What is wrong with the frame that shows: a commit that no majority of the logs has, a message beyond a cut, or boxes that overlap.
+FLAW_OF_FRAME = """(() => {
+  const all = (selector) => [...document.querySelectorAll('#drawing ' + selector)];
+  const logs = all('.spot').filter((spot) => spot.querySelector('.entry')), isOneRange = !all('.fact').some((e) => /^range /.test(e.textContent));
+  for (const { dataset: { index } } of isOneRange && %s ? all('.spot.leader .entry.committed') : []) {
+    const holders = logs.filter((spot) => spot.querySelector(`.entry[data-index='${index}']:not(.pending)`));
+    if (holders.length < 2) return `entry ${index} is committed, but on one disk`;
+  }
+  for (const { dataset: { from, to, place } } of all('.packet')) {
+    const link = document.querySelector(`#line-${Math.min(from, to)}-${Math.max(from, to)}.cut`);
+    if (link && ['', from].includes(link.dataset.cutFrom) && !['lost', 'held'].includes(place)) return `a message passes from ${from} to ${to}`;
+  }
+  const boxes = all('.box').map((box) => box.getBoundingClientRect());
+  const overlap = (a, b) => a !== b && a.left < b.right && b.left < a.right && a.top < b.bottom && b.top < a.bottom;
+  return boxes.some((a) => boxes.some((b) => overlap(a, b))) ? 'two boxes overlap' : '';
+})()"""
+
+
 def term_of(text):
     """Returns the number that the API has for a term of the page. A ballot is written as round.node."""
     first, _, node = text.partition(".")
@@ -72,6 +90,13 @@ class Page:
         """Stops the replay at the first step of this kind."""
         self.browser.click("#steps [data-kind='%s'] button" % kind)
 
+    def check_frames(self, needs_quorum=True):
+        """Steps through the recording that shows. Its range has three replicas."""
+        for number in range(len(self.kinds()) + 1):
+            self.browser.enter("#seek", str(number))
+            flaw = self.browser.value(FLAW_OF_FRAME % json.dumps(needs_quorum))
+            expect(not flaw, "%s, at step %d of %s: %s" % (flaw, number, self.browser.text("#steps-title"), self.kinds()))
+
     def press(self, button, title):
         self.browser.click(button)
         shows(self.browser, "#steps-title", title)
@@ -87,8 +112,9 @@ class Page:
         print("  %s, %.1f s: %s" % (name, time.monotonic() - began, finding), flush=True)
         return finding
 
-    def scene(self, number, kind):
+    def scene(self, number, kind, needs_quorum=True):
         self.browser.click("#scenes li:nth-child(%d) button" % number)
+        self.check_frames(needs_quorum)
         self.go_to(kind)
 
     def look(self, name, *selectors):
@@ -98,8 +124,8 @@ class Page:
 
 
 @contextlib.contextmanager
-def page_of(workspace):
-    lab = Lab(workspace.sub("demo"), "--cluster.ranges=2", port=free_base(8, lab=True))
+def page_of(workspace, *arguments, nodes=3):
+    lab = Lab(workspace.sub("demo"), "--cluster.ranges=2", *arguments, port=free_base(nodes + 5, lab=True), nodes=nodes)
     browser = Browser(workspace.path)
     try:
         browser.size(1280, 900)
@@ -118,6 +144,7 @@ def write_and_read(page, protocol):
     page.press("#write", "SET k " + value)
     shows(browser, "#steps", WRITE_STEPS[protocol])
     expect(page.texts("#reply-text") == ["OK"] and page.client(keyspace, "GET", "k") == value.encode(), "the write under " + protocol)
+    page.check_frames()
     page.go_to("entry-sent" if protocol in ("raft", "multipaxos", "zab") else "row-sent")
     expect(page.texts("#packets .packet"), "no message is under way")
     page.client(keyspace, "CAIRN.WITH", "ALL", "SET", "k", "of the client")
@@ -172,6 +199,7 @@ def election(page, protocol, kind):
     browser.enter("#keyspace", "lab-" + protocol)
     browser.until("document.querySelectorAll('#steps li').length === 0", "the live view")
     page.press("#elect", "An election")
+    page.check_frames()
     page.go_to(kind)
     browser.click("#steps li:last-child button")
     term = max(term_of(text.split()[1]) for text in page.texts(".spot.leader .fact:not(.end)"))
@@ -190,6 +218,89 @@ def workbench(workspace):
         transaction(page)
         for protocol, kind in (("raft", "vote-granted"), ("multipaxos", "promise"), ("zab", "epoch-accepted")):
             election(page, protocol, kind)
+
+
+def healed_while_waiting(page):
+    """The write of a node that is cut off waits. The drawing shows the healing when it happens, and again in the replay."""
+    browser = page.browser
+    leader = page.admin("/v1/ranges?key=k")["leader"]["node"]
+    door = leader % 3 + 1
+    browser.enter("#door", str(door))
+    browser.enter("#side-a", str(door))
+    browser.click("#cut")
+    browser.until("document.querySelectorAll('#drawing .link.cut').length === 2", "the cuts in the drawing")
+    browser.click("#write")
+    wait_for(lambda: browser.value("true") and "CAIRN.TRACE" in str(browser.events), "the command is sent")
+    browser.click("#heal-all")
+    shows(browser, "#steps-title", "SET k")
+    page.check_frames()
+    if page.texts("#reply-text") == ["OK"]:  # On a busy machine the node may have given up before the healing.
+        expect(len(page.texts("#drawing .link.cut")) < 2, "a node that is drawn as cut off has written: %s" % page.kinds())
+    page.lab.wait_well()
+
+
+def election_keeps_delays(page):
+    page.lab("delay", 5, 1)
+    page.lab("delay", 5, 2, 3)
+    shows(page.browser, "#n-faults", "3 disturbed links")
+    page.press("#elect", "An election")
+    page.browser.until("!document.querySelector('#elect').disabled", "the end of the election")
+    links = ask(page.lab.page, "GET", "/v1/lab").json()["links"]
+    expect([(link["delay_ms"], link["cut"]) for link in links] == [(5, False)] * 3, "the links after the election: %s" % links)
+    page.lab("heal")
+    page.lab.wait_well()
+
+
+def stops_an_experiment(page):
+    """Faults show in the drawing while an experiment runs, and Stop ends it with the cluster as it was."""
+    browser = page.browser
+    browser.click("#try-growth")
+    wait_for(lambda: page.admin("/v1/config/cluster.split_load", 3)["value"] < 20000, "the experiment's setting", 40)
+    shows(browser, "#figure-title", "The ranges of")
+    for node in (2, 3):
+        page.lab("pause", node)
+    browser.until("document.querySelectorAll('#drawing .spot.paused').length === 2", "the paused nodes in the drawing")
+    browser.click("#guide-stop")
+    wait_for(lambda: page.texts("#finding-head") == ["Stopped"], "the end of the experiment", 90, 0.1)
+    browser.until("!document.querySelector('#write').disabled", "the buttons")
+    page.lab.wait_well()
+    limits = [page.admin("/v1/config/cluster.split_load", node)["value"] for node in (1, 2, 3)]
+    expect(limits == [20000] * 3, "the settings after Stop: %s" % limits)
+    browser.click("#guide-close")
+
+
+def without_the_first_node(page):
+    browser = page.browser
+    page.lab("kill", 1)
+    browser.click("#add-node")
+    wait_for(lambda: len(page.admin("/v1/nodes", 2)) == page.nodes() > 3, "the new node joins", 60)
+    for node in range(3, page.nodes() + 1):
+        page.lab("kill", node)
+    browser.until("document.querySelectorAll('#drawing .spot.dead').length === %d" % (page.nodes() - 1), "the dead nodes")
+    browser.enter("#keyspace", "lab-zab")
+    shows(browser, "#bench-error", "There is no majority: node 2 runs")
+
+
+def own_faults(workspace):
+    """The drawing and the buttons stay true while the student cuts, heals, delays and kills, and an experiment can be stopped."""
+    with page_of(workspace) as page:
+        for step in (healed_while_waiting, election_keeps_delays, stops_an_experiment, without_the_first_node):
+            step(page)
+
+
+def six_nodes(workspace):
+    """A new node gets replicas in a lab with two sites of three nodes, and up to nine boxes fit into the drawing."""
+    with page_of(workspace, "--sites", "left,right", nodes=6) as page:
+        for nodes in range(6, 10):
+            page.browser.until("document.querySelectorAll('#drawing .box').length === %d" % nodes, "%d boxes" % nodes)
+            flaw = page.browser.value(FLAW_OF_FRAME % "false")
+            expect(not flaw, "with %d nodes, %s" % (nodes, flaw))
+            if nodes == 6:
+                growth(page)
+                page.browser.click("#guide-close")
+            elif nodes < 9:
+                page.lab("add")
+        page.look("nine-nodes")
 
 
 def holders(page, keyspace):
@@ -211,7 +322,7 @@ def minority(page):
 def lost_tail(page):
     page.experiment("lost-tail")
     expect("SET k tail → OK" in page.browser.text("#scenes") and page.client("lab-lost-tail", "GET", "k") == b"replicated", "the tail is not lost")
-    page.scene(2, "answered")
+    page.scene(2, "answered", needs_quorum=False)
     page.look("lost-tail")
 
 
@@ -260,7 +371,14 @@ def failover(page):
     expect(re.findall(r"node (\d+) was refused", finding) == [winners[1]] * 2, "Raft and ZAB refuse that node: " + finding)
     adopted = page.texts("#election-multipaxos [data-kind=accept] span")
     expect(re.search(r"with [1-9]\d* adopted value", adopted[0]), "the proposer has adopted nothing: %s" % adopted)
-    page.scene(2, "promise")
+    leaders = [node for node, note in zip(page.texts(".logs li i"), page.texts(".logs li small")) if note == "leads"]
+    expect(leaders == winners, "the figure ends with the leaders %s: %s" % (leaders, finding))
+    page.scene(2, "accept")
+    slots = page.browser.value("[...document.querySelectorAll('#spot-%s .entry')].map((e) => Number(e.dataset.index))" % winners[1])
+    page.go_to("replicated")
+    sent = page.browser.value("[...document.querySelectorAll('#spot-%s .entry')].map((e) => Number(e.dataset.index))" % winners[1])
+    expect(sent == list(range(sent[0], sent[-1] + 1)) and slots == sent[:-1], "the winner adopts %s, and sends %s" % (slots, sent))
+    page.go_to("promise")
     page.look("failover", ".decisive span", ".logs small", ".logs .half-sent")
 
 
@@ -418,7 +536,7 @@ def experiments_beside_load(workspace):
 def main():
     runner = Runner(__doc__, time_limit_s=600)  # One check does all twelve experiments.
     full = (experiments_twice, experiments_in_drawn_order, experiments_beside_load)
-    for check in (workbench, *(full if runner.arguments.full else [experiments_once])):
+    for check in (workbench, own_faults, six_nodes, *(full if runner.arguments.full else [experiments_once])):
         runner.check("lab_" + check.__name__, check)
     runner.finish()
 

@@ -20,6 +20,15 @@ function patchWhileLeaving(node, settings) {
   });
 }
 
+// A node that is paused cannot get its usual settings back. That is repeated when all nodes have been woken.
+const unrestored = [];
+const restore = (node, usual) =>
+  call(node, "PATCH", ONE_NODE, usual).catch((error) => unlessRefused(error) ?? unrestored.push([node, usual]));
+
+export async function restoreSettings() {
+  for (const [node, usual] of unrestored.splice(0)) await call(node, "PATCH", ONE_NODE, usual).catch(unlessRefused);
+}
+
 // Changes keys of the configuration on all running nodes until `work` has ended, or the page is closed.
 export async function withSettings(settings, work) {
   const nodes = runningNodes(),
@@ -30,7 +39,7 @@ export async function withSettings(settings, work) {
     for (const node of nodes) await call(node, "PATCH", ONE_NODE, settings);
     return await work();
   } finally {
-    for (const node of nodes) await call(node, "PATCH", ONE_NODE, usual).catch(unlessRefused);
+    for (const node of nodes) await restore(node, usual);
     removeEventListener("pagehide", leave);
   }
 }

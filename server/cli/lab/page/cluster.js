@@ -1,9 +1,10 @@
 // Calls the nodes through the lab: their admin API, and commands as a client sends them.
 import { askJson } from "/console/api.js";
 import { textOf } from "/console/text.js";
-import { known } from "./switches.js";
+import { isCut, known } from "./switches.js";
 
 const POLL_MS = 50;
+const CALL_SECONDS = 9; // After 10 s the lab gives up on the request itself, which would read as a failure of the lab.
 
 export const PROTOCOLS = {
   raft: "Raft",
@@ -21,6 +22,22 @@ export const sleep = (ms) => new Promise((done) => setTimeout(done, ms));
 // A node has refused a request, or has not answered it.
 export class NodeError extends Error {}
 
+// After interrupt(), waits and commands fail until carryOn(). Other calls still work, so that settings can be put back.
+let interruption = new AbortController();
+export const interrupt = () => interruption.abort(new NodeError("it was stopped"));
+export const carryOn = () => (interruption = new AbortController());
+
+// A running node that lacks a majority lets a request time out, and must not be blamed for that.
+function failureText(node, { status, body }) {
+  const running = runningNodes(),
+    all = known.lab.nodes.length,
+    reached = running.filter((other) => !isCut(known.lab, node, other) && !isCut(known.lab, other, node)).length;
+  if (!running.includes(node)) return `node ${node} does not run`;
+  if (2 * reached <= all && (status === 0 || status >= 500))
+    return `there is no majority: node ${node} runs, but is connected to only ${reached - 1} of the ${all - 1} others`;
+  return body?.detail ?? `node ${node} does not answer`;
+}
+
 // `options` are `seconds` to wait, and two faults that begin just before the request reaches the node: `cut_off` cuts
 // all its links, and `deafen` only what the others send to it.
 export async function call(node, method, path, body = undefined, options = {}) {
@@ -28,10 +45,11 @@ export async function call(node, method, path, body = undefined, options = {}) {
     method,
     path,
     body: JSON.stringify(body),
+    seconds: CALL_SECONDS,
     ...options,
   });
   if (answer.status >= 200 && answer.status < 300) return answer.body;
-  throw new NodeError(answer.body?.detail ?? `node ${node} does not answer`);
+  throw new NodeError(failureText(node, answer));
 }
 
 export function unlessRefused(error) {
@@ -54,7 +72,9 @@ export async function callAny(method, path, body = undefined, options = {}) {
 
 // Returns the first true value that `look` gives. The refusal of a node means "not yet".
 export async function until(what, look, seconds = 30) {
+  const { signal } = interruption;
   for (const end = Date.now() + 1000 * seconds; Date.now() < end; await sleep(POLL_MS)) {
+    signal.throwIfAborted();
     const found = await look().catch(unlessRefused);
     if (found) return found;
   }
@@ -71,6 +91,7 @@ function quoted(word) {
 
 // Each command is a list of words. Returns their replies.
 export async function runAll(node, keyspace, commands, options = {}) {
+  interruption.signal.throwIfAborted();
   const lines = commands.map((words) => words.map(quoted).join(" "));
   return (await call(node, "POST", "/v1/commands", { keyspace, commands: lines }, options)).replies;
 }
@@ -82,6 +103,9 @@ export function replyText(reply) {
   if (reply.type === "unanswered" || reply.type === "not_run") return "(no reply in time)";
   return reply.type === "nil" ? "(nil)" : textOf(reply, "text");
 }
+
+// Of an error, only its code.
+export const shortReplyText = (reply) => (reply.type === "error" ? replyText(reply).split(" ")[0] : replyText(reply));
 
 // An error of the command is thrown.
 export async function run(node, keyspace, ...words) {

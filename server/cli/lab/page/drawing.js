@@ -7,6 +7,8 @@ import { meaningOf } from "./entries.js";
 import { isDisturbed, toggleLink } from "./switches.js";
 
 const NARROW_BELOW = 560;
+const CROWDED_FROM = 5,
+  TIER_GAP = 44;
 const HEAD = 34,
   ROW = 58,
   FOOT = 4,
@@ -33,15 +35,20 @@ function layOut(nodes, width, rows) {
     width: narrow ? Math.min(214, Math.floor(0.58 * width)) : count <= 4 ? 216 : 186,
     height: HEAD + rows * ROW + FOOT,
   };
-  const tiers = count <= 2 ? 1 : count <= 4 ? 2 : count <= 6 ? 3 : 5;
-  const height = narrow
-    ? count * (box.height + 52) - 44
-    : tiers * box.height + 2 * CLIENT_ROOM + (count <= 2 ? 0 : 104);
   const first = count === 2 ? Math.PI : count === 4 ? -0.75 * Math.PI : -Math.PI / 2;
+  // On a true circle the boxes of many nodes would overlap. There, each pair of nodes gets a tier of its own.
+  const crowded = count >= CROWDED_FROM;
   const points = ordered.map((_, i) => {
-    const angle = first + (2 * Math.PI * i) / count;
-    return narrow ? { x: i % 2, y: i } : { x: Math.cos(angle), y: Math.sin(angle) };
+    const angle = first + (2 * Math.PI * i) / count,
+      x = Math.cos(angle);
+    if (narrow) return { x: i % 2, y: i };
+    if (!crowded) return { x, y: Math.sin(angle) };
+    const apart = (box.width + 24) / (width - box.width - 28);
+    return { x: Math.abs(x) < 0.01 ? 0 : Math.sign(x) * Math.max(Math.abs(x), apart), y: Math.min(i, count - i) };
   });
+  const tiers = crowded ? Math.floor(count / 2) + 1 : count <= 2 ? 1 : 2,
+    gaps = crowded ? TIER_GAP * (tiers - 1) : count <= 2 ? 0 : 104;
+  const height = narrow ? count * (box.height + 52) - 44 : tiers * box.height + 2 * CLIENT_ROOM + gaps;
   const spread = (axis, point, room, size, margin) => {
     const all = points.map((one) => one[axis]),
       low = Math.min(...all),
@@ -73,6 +80,7 @@ function drawLink(layout, link) {
   const group = drawn("g", {
     class: "link " + (link.cut || link.cut_from ? "cut" : link.delay_ms ? "slow" : ""),
     id: `line-${link.a}-${link.b}`,
+    "data-cut-from": link.cut_from ?? "",
   });
   const ends = { x1: from.x, y1: from.y, x2: to.x, y2: to.y };
   group.append(
@@ -259,7 +267,9 @@ function movePackets(layout, packets, jumps) {
       (other) =>
         other.from === packet.from && other.to === packet.to && other.id < packet.id && other.place !== "arrived",
     );
-    const share = packet.place === "arrived" ? 0.93 : Math.max((packet.lost ? 0.3 : 0.5) - 0.24 * ahead.length, 0.04);
+    const farthest = { lost: 0.3, held: 0.1, flying: 0.5 }[packet.place],
+      share = packet.place === "arrived" ? 0.93 : Math.max(farthest - 0.24 * ahead.length, 0.04);
+    Object.assign(element.dataset, { from: packet.from, to: packet.to, place: packet.place });
     element.style.transform = packetPlace(layout, packet, share);
   }
 }

@@ -88,13 +88,14 @@ async function awaitRecovery(half, behind) {
   const after = await awaitElection(subject, before),
     recording = recordEvents(subject, "An election", before, after);
   // On a busy machine further elections may follow the first, when both nodes have the entry. So the present leader
-  // need not be the node that took over.
-  const wins = recording.steps.filter(({ kind, term }) => kind === "leader" && term > leaderIn(before).term);
-  const elected = (wins.toSorted((one, other) => one.term - other.term)[0] ?? leaderIn(after)).node;
+  // need not be the node that took over, which is the first one to bring a quorum to its log.
+  const wins = recording.steps.filter(({ kind, term }) => kind === "replicated" && term > leaderIn(before).term);
+  const winner = wins.toSorted((one, other) => one.term - other.term)[0] ?? leaderIn(after);
   return {
     ...half,
     after,
-    elected,
+    winner,
+    elected: winner.node,
     refused: recording.steps.some((step) => step.to === behind && isRefusalForLog(step)),
     name: PROTOCOLS[subject.protocol],
     way: WAYS[subject.protocol],

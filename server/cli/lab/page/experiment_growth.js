@@ -1,13 +1,14 @@
 // The experiment in which a busy range splits, and a new node takes some of the ranges.
 import { count } from "/console/text.js";
 import { awaitRest, demandRoomForNode, joinNode, PLANNER_SECONDS, withSettings } from "./arranging.js";
-import { callAny, holdersOf, isFailure, rangesOf, runAll, unlessRefused, until } from "./cluster.js";
+import { callAny, holdersOf, isFailure, rangesOf, runAll, sleep, unlessRefused, until } from "./cluster.js";
 import { notes, rangeMap } from "./figures.js";
 import { known } from "./switches.js";
 
 // A browser cannot make the load at which a range usually splits. It makes this one on a slow machine too.
 const SPLIT_LOAD = 10;
 const KEYS = 500;
+const RETRY_MS = 50; // After Stop, commands fail at once. Without a pause the loop would never let the page run again.
 
 // Sends commands until stop(): one in twenty increments a key, and the others read. A range needs some thousand
 // commands to know where its load is halved, and reads are quick.
@@ -18,8 +19,9 @@ function startLoad(node, keyspace) {
       i % 20 ? "GET" : "INCR",
       "key" + Math.floor(Math.random() * KEYS),
     ]);
-    const replies =
-      (await runAll(node, keyspace, commands).catch(unlessRefused)) ?? commands.map(() => ({ type: "unanswered" }));
+    let replies = await runAll(node, keyspace, commands).catch(unlessRefused);
+    if (!replies) await sleep(RETRY_MS);
+    replies ??= commands.map(() => ({ type: "unanswered" }));
     load.commands += replies.length;
     load.failures += replies.filter(isFailure).length;
     load.increments += replies.filter((reply) => reply.type === "integer").length;
@@ -71,6 +73,7 @@ export const growth = {
     const subject = await guide.keyspace("growth", { ranges: 1, ranges_min: 1, rebalancing: "dynamic" });
     const { keyspace } = subject,
       door = subject.placed[0].leader.node;
+    const replicas = holdersOf(subject.placed[0]).length; // A range that moves has one more for a while.
     const load = startLoad(door, keyspace);
     const show = () => showRanges(guide, subject, load);
     const watch = (what, isReached) => until(what, async () => isReached(await show()), PLANNER_SECONDS);
@@ -78,9 +81,10 @@ export const growth = {
     const isOnJoined = (range) => holdersOf(range).includes(joined);
     try {
       guide.doing(`Lowering the limit to ${SPLIT_LOAD} commands a second, and sending more`);
-      // A new node gets a copy only from a node that has several, so the copies must outnumber the nodes.
+      // A new node gets a copy only from a node that has several, and only if the sites allow that move. With two copies
+      // for each node, every site has such a node.
       await withSettings({ "cluster.split_load": SPLIT_LOAD, "cluster.split_load_time": "1s" }, () =>
-        watch("the splits", (ranges) => ranges.flatMap(holdersOf).length > known.lab.nodes.length && ranges.length > 1),
+        watch("the splits", (ranges) => ranges.length * replicas >= 2 * known.lab.nodes.length),
       );
       guide.doing("Starting a new node, which takes its share");
       joined = await joinNode(guide, keyspace);

@@ -1,5 +1,5 @@
 // Two experiments in which a leader is cut off from its followers, and then takes a write.
-import { isFailure, leaderIn, replicaOn, replyText, snapshot, unlessRefused, until } from "./cluster.js";
+import { isFailure, leaderIn, replicaOn, replyText, shortReplyText, snapshot, unlessRefused, until } from "./cluster.js";
 import { recordCommand, recordEvents } from "./recording.js";
 import { switchLinks } from "./switches.js";
 import { awaitElection } from "./workbench.js";
@@ -78,7 +78,7 @@ export const minority = {
     );
     const dropped = await healAndOverwrite(guide, subject, old);
     const read = guide.scene(`A client of node ${old} reads.`, await readAt(subject, old));
-    const got = replyText(write.reply).split(" ")[0];
+    const got = shortReplyText(write.reply);
     return {
       late: dropped === undefined,
       held:
@@ -114,7 +114,7 @@ export const lostTail = {
     guide.scene(`The majority elects node ${next}.`, election);
     const dropped = await healAndOverwrite(guide, subject, old);
     const read = guide.scene(`A client of node ${old} reads.`, await readAt(subject, old));
-    const got = replyText(write.reply).split(" ")[0],
+    const got = shortReplyText(write.reply),
       value = replyText(read.reply);
     const held = got === "OK" && value === "replicated";
     return {

@@ -10,27 +10,29 @@ const DECISIVE = `vote-refused candidate vote-granted prepare promise accept dis
 const nodeDot = (node) => make("i", "who-acts " + colour(node), node);
 
 // `halfSent` is the index of the entry that is marked.
-function logRow({ node, last, terms, role }, protocol, halfSent, dead) {
+function logRow({ node, last, terms }, protocol, halfSent, dead, leader) {
   const cells = [];
   for (let index = halfSent - ENTRIES_BEFORE; index <= last; ++index) {
     const term = terms[terms.length - 1 - (last - index)];
+    if (index > halfSent && term > leader?.term) break;
     cells.push(make("b", index === halfSent ? "half-sent" : "", term === undefined ? "" : termText(protocol, term)));
   }
-  const note = node === dead ? "dies" : last < halfSent ? "lacks it" : role === "leader" ? "leads" : "";
+  const note = node === dead ? "dies" : last < halfSent ? "lacks it" : node === leader?.node ? "leads" : "";
   return holding("li", "", nodeDot(node), ...cells, make("small", "", note));
 }
 
 export const isRefusalForLog = ({ kind, text }) => kind === "pre-vote-refused" && text.includes("log");
 const isDecisive = (step) => DECISIVE.includes(step.kind) || isRefusalForLog(step);
 
-function electionPanel({ subject: { protocol }, name, way, index, before, after, recording }, dead) {
-  const logs = ({ replicas }) =>
+// The range may be handed over a moment later. The figure ends with `winner`, which has recovered it.
+function electionPanel({ subject: { protocol }, name, way, index, before, after, recording, winner }, dead) {
+  const logs = ({ replicas }, leader) =>
     holding(
       "ul",
       "logs",
-      ...replicas.toSorted((one, other) => one.node - other.node).map((one) => logRow(one, protocol, index, dead)),
+      ...replicas.toSorted((one, other) => one.node - other.node).map((one) => logRow(one, protocol, index, dead, leader)),
     );
-  const steps = recording.steps.filter(isDecisive).map((step) => {
+  const steps = recording.steps.filter((step) => isDecisive(step) && step.term <= winner.term).map((step) => {
     const item = holding("li", "", nodeDot(step.node), make("span", "", step.text));
     item.dataset.kind = step.kind;
     return item;
@@ -42,7 +44,7 @@ function electionPanel({ subject: { protocol }, name, way, index, before, after,
     make("p", "way", way),
     logs(before),
     holding("ol", "decisive", ...steps),
-    logs(after),
+    logs(after, winner),
   );
 }
 

@@ -1,15 +1,17 @@
 // Offers the experiments, runs one, and shows what to expect, each scene as it is recorded, and the finding.
 import { $, holding, make } from "/console/page.js";
 import { sentence } from "/console/text.js";
-import { withSettings } from "./arranging.js";
+import { restoreSettings, withSettings } from "./arranging.js";
 import {
   call,
   callAny,
+  carryOn,
+  interrupt,
   isFailure,
   makeKeyspace,
   NodeError,
-  replyText,
   runningNodes,
+  shortReplyText,
   snapshot,
   unlessRefused,
   until,
@@ -41,6 +43,7 @@ const SUBJECTS = {
   "Storage and indexes": [compaction, gorilla, indexes],
 };
 const ATTEMPTS = 3;
+let isStopped = false; // The user has stopped the experiment that runs.
 
 // The list of steps fills the column that has room.
 function showCards(guide, figure) {
@@ -88,8 +91,7 @@ class Guide {
       number = this.#scenes.length;
     const button = holding("button", "", make("span", "", text));
     if (reply) {
-      const got = isFailure(reply) ? replyText(reply).split(" ")[0] : replyText(reply);
-      button.append(holding("code", "", command + " → ", make("b", isFailure(reply) ? "failed" : "", got)));
+      button.append(holding("code", "", command + " → ", make("b", isFailure(reply) ? "failed" : "", shortReplyText(reply))));
     }
     button.addEventListener("click", () => this.#play(number));
     $("scenes").append(holding("li", "", button));
@@ -129,6 +131,14 @@ async function mendAll(guide) {
   }
 }
 
+// A stopped experiment must not leave its faults behind, so this part cannot be stopped.
+async function cleanUp(guide) {
+  $("guide-stop").disabled = true;
+  carryOn();
+  await mendAll(guide);
+  await restoreSettings();
+}
+
 // The ranges of earlier experiments would make every move and every election of this one slower.
 async function deleteEarlierKeyspaces() {
   const own = Object.values(SUBJECTS).flatMap((all) =>
@@ -154,12 +164,13 @@ async function runInTime(experiment) {
     $("scenes").replaceChildren();
     goLive();
     const guide = new Guide();
+    $("guide-stop").disabled = false;
     await mendAll(guide);
     await deleteEarlierKeyspaces();
-    const run = () => experiment.run(guide).finally(() => mendAll(guide));
+    const run = () => experiment.run(guide).finally(() => cleanUp(guide));
     const planning = { "cluster.balance": Boolean(experiment.needsPlanner), "cluster.follow_clients": false };
     const finding = await withSettings(planning, run);
-    if (!finding.late || attempt === ATTEMPTS) return finding;
+    if (!finding.late || isStopped || attempt === ATTEMPTS) return finding;
   }
 }
 
@@ -180,13 +191,19 @@ async function runExperiment(experiment) {
   $("reading-page").textContent = "docs/" + experiment.reading;
   $("scenes").replaceChildren();
   showCards(true, false);
+  isStopped = false;
+  $("guide-stop").hidden = false;
+  $("guide-close").hidden = true;
   try {
     const { held, text } = await runAlone(experiment);
     showFinding(held ? "held" : "differs", held ? "What happened" : "This time it went otherwise", text);
   } catch (error) {
     showFinding("broken", "The experiment broke off", sentence(reasonOf(error)) + ".");
   }
-  $("doing").hidden = true;
+  if (isStopped) showFinding("differs", "Stopped", "You have stopped the experiment, so it has no result.");
+  carryOn();
+  $("guide-close").hidden = false;
+  $("doing").hidden = $("guide-stop").hidden = true;
   $("reading").hidden = false;
 }
 
@@ -202,6 +219,10 @@ export function offerExperiments() {
       holding("section", "", make("h3", "", subject), holding("ul", "", ...experiments.map(offer))),
     ),
   );
+  $("guide-stop").addEventListener("click", () => {
+    isStopped = $("guide-stop").disabled = true;
+    interrupt();
+  });
   $("guide-close").addEventListener("click", () => {
     showCards(false, false);
     for (const button of $("experiments").querySelectorAll("button")) button.ariaPressed = false;

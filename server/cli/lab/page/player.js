@@ -4,6 +4,7 @@ import { count, sentence } from "/console/text.js";
 import { isFailure, replyText } from "./cluster.js";
 import { drawFrame } from "./drawing.js";
 import { frameAt } from "./recording.js";
+import { known } from "./switches.js";
 
 // Why a kind of step matters. The sentence of the step itself comes from the node that took it.
 const REASONS = {
@@ -45,6 +46,7 @@ const REASONS = {
   promise: "With its promise an acceptor reports the values that it has accepted.",
   accept: "The proposer must first propose again what the acceptors have reported.",
   synchronization: "It serves nobody until a quorum has the same history.",
+  replicated: "No node notes this as an event. The commit that follows shows that it has happened.",
   "first-commit": "A new leader commits an empty entry, and with it all earlier ones.",
   truncated: "These entries were never committed. The new leader's entries take their places.",
 };
@@ -94,7 +96,7 @@ function caption(text, reason, place) {
 
 function showStill(jumps) {
   if (!shown.still) return;
-  const frame = frameAt(shown.still, 0);
+  const frame = { ...frameAt(shown.still, 0), lab: known.lab }; // The logs may be a moment old, but the faults are not.
   const drawn = JSON.stringify(frame, (_, value) => (value instanceof Map ? [...value] : value));
   if (jumps || drawn !== shown.drawn) drawFrame(frame, true);
   shown.drawn = drawn;
@@ -123,7 +125,7 @@ function show(jumps) {
   else
     caption(
       sentenceOf(step),
-      REASONS_BY_PURPOSE[`${step.kind} ${step.purpose}`] ?? REASONS[step.kind] ?? "",
+      step.change ?? REASONS_BY_PURPOSE[`${step.kind} ${step.purpose}`] ?? REASONS[step.kind] ?? "",
       `step ${taken} of ${stops.length} · ${timeOf(step)}` + (step.range ? ` · range ${step.range}` : ""),
     );
   const list = $("steps");
@@ -208,6 +210,8 @@ export function goLive() {
   showSteps(null);
   show(true);
 }
+
+export const currentStill = () => shown.still;
 
 export function setStill(still) {
   shown.still = still;

@@ -2,6 +2,8 @@
 // steps are those of a traced command, or the events of a range. frameAt() turns it into one picture for each step.
 import { isConvergent, isFailure, replyText, snapshot, trace } from "./cluster.js";
 import { noteEntriesOf, noteEntry } from "./entries.js";
+import { isBlocked, noteFaultChanges } from "./fault_changes.js";
+import { currentLab } from "./switches.js";
 
 const LOGS_MAX = 3; // So many logs fit into the box of a node.
 const LOST_FOR_STEPS = 3;
@@ -29,6 +31,7 @@ const PACKETS = {
   "better-history": "history",
   synchronization: "history",
   follower: "append",
+  replicated: "entries",
   transfer: "take over",
   "hint-delivered": "row",
   "site-sent": "rows",
@@ -44,6 +47,7 @@ const FORWARDED = {
   query: "query",
 };
 const TO_ALL = ["pre-vote", "candidate", "prepare", "accept", "discovery", "synchronization"];
+const BACKING = ["vote-granted", "promise", "epoch-accepted", "follower"];
 // The events of ranges have times in milliseconds. Within one, they take this order.
 const CAUSES_FIRST =
   `stepped-down leader-lost transfer told-to-campaign pre-vote pre-vote-refused pre-vote-granted candidate
@@ -57,28 +61,41 @@ function packetLabel(step, protocol) {
   return Object.entries(FORWARDED).find(([word]) => step.text.includes(word))?.[1] ?? "command";
 }
 
-function isBlocked(lab, from, to) {
-  const link = lab.links.find(({ a, b }) => a === Math.min(from, to) && b === Math.max(from, to));
-  return link?.cut || link?.cut_from === from || lab.nodes.find((node) => node.id === to)?.state !== "running";
-}
-
 // `subject` is {keyspace, protocol, ranges, peek}. With `cutOff`, the links of `door` are cut as the command comes.
 export async function recordCommand(subject, door, words, cutOff = false) {
+  await currentLab();
   const before = await snapshot(subject);
   const { reply, steps, silent } = await trace(door, subject.keyspace, words, { cut_off: cutOff });
+  const lastLab = await currentLab();
   const cut = (link) => ({ ...link, cut: link.cut || link.a === door || link.b === door });
   if (cutOff) before.lab = { ...before.lab, links: before.lab.links.map(cut) };
   const after = isConvergent(subject.protocol) ? await snapshot(subject) : null;
   const packets = steps.flatMap((step, at) => {
     if (!step.to) return [];
     const arrival = steps.findIndex((other) => other.sentIn === at + 1);
-    const lost = arrival < 0 && isBlocked(before.lab, step.node, step.to);
+    const lost = arrival < 0 && [before.lab, lastLab].some((lab) => isBlocked(lab, step.node, step.to));
     const label = packetLabel(step, subject.protocol);
     return [{ from: step.node, to: step.to, label, leaves: at, arrives: arrival < 0 ? at : arrival, lost }];
   });
   const command = words.join(" ");
   noteEntriesOf(command, steps);
+  noteFaultChanges(steps, packets, before.lab, lastLab);
   return { ...subject, title: command, before, after, steps, packets, silent, door, command, reply };
+}
+
+// The replicas note no event for the entries that a new leader sends. Its first commit would then be drawn without a
+// quorum, so this adds that step, for the nodes that have backed the leader in its term.
+function withReplication(steps, after) {
+  return steps.flatMap((step, at) => {
+    const { kind, node, range, term, index, time_ms } = step;
+    if (kind !== "first-commit") return [step];
+    const hasBacked = (other) => other.range === range && other.term === term && BACKING.includes(other.kind);
+    const backers = steps.filter((other, i) => hasBacked(other) && (i < at || other.kind !== "follower"));
+    const followers = [...new Set(backers.map((other) => other.node))].filter((other) => other !== node).sort(),
+      log = after.replicas.find((replica) => replica.node === node && replica.range === range);
+    const text = `has sent its log up to entry ${index} to ${followers.map((other) => "node " + other).join(" and ") || "its followers"}`;
+    return [{ kind: "replicated", node, range, term, index, time_ms, text, followers, log: logOf(log).entries }, step];
+  });
 }
 
 // The events that the replicas of one range have noted between two snapshots.
@@ -94,24 +111,24 @@ export function recordEvents(subject, title, before, after) {
       .filter((event) => isNew(replica, event) && !event.kind.startsWith("merkle"))
       .map((event) => ({ ...event, node: replica.node, range: replica.range })),
   );
-  const steps = [];
+  const events = [];
   const order = (one, other) =>
     one.time_ms - other.time_ms || CAUSES_FIRST.indexOf(one.kind) - CAUSES_FIRST.indexOf(other.kind);
   while (queues.some((queue) => queue.length))
-    steps.push(
+    events.push(
       queues
         .filter((queue) => queue.length)
         .sort((one, other) => order(one[0], other[0]))[0]
         .shift(),
     );
+  const steps = withReplication(events, after);
   const holders = [...new Set([...before.replicas, ...after.replicas].map((replica) => replica.node))];
   const packets = steps.flatMap((step, at) => {
     step.us = 1000 * Math.max(0, step.time_ms - steps[0].time_ms);
     if (step.kind === "first-commit") noteEntry(step.range, step.index, step.term, "the empty entry of a new leader");
     if (!PACKETS[step.kind]) return [];
-    const ends = TO_ALL.includes(step.kind)
-      ? holders.filter((node) => node !== step.node).map((node) => [step.node, node])
-      : [step.to ? [step.node, step.to] : [step.from, step.node]];
+    const receivers = TO_ALL.includes(step.kind) ? holders.filter((node) => node !== step.node) : step.followers;
+    const ends = receivers?.map((node) => [step.node, node]) ?? [step.to ? [step.node, step.to] : [step.from, step.node]];
     return ends.map(([from, to]) => ({
       from,
       to,
@@ -134,12 +151,17 @@ function logsIn({ replicas }) {
   return new Map(replicas.map((replica) => [`${replica.node}/${replica.range}`, logOf(replica)]));
 }
 
+// Copies the entries of a new leader's log up to `last`. Those beyond the known end of that log have its term.
+function copyEntries(log, { log: source, term, index: newest }, last = newest) {
+  for (const [index, entry] of source) if (index <= last) log.entries.set(index, { ...entry });
+  if (last === newest && !source.has(last)) log.entries.set(last, { term, onDisk: true });
+}
+
 function changeLog(log, step) {
   const { kind, index, term } = step;
   if (kind === "appended" && index) log.entries.set(index, { term, onDisk: false, fresh: true });
   if (kind === "on-disk" && log.entries.has(index)) log.entries.get(index).onDisk = true;
   if (kind === "committed" || kind === "first-commit") log.commit = Math.max(log.commit, index);
-  if (kind === "first-commit" && !log.entries.has(index)) log.entries.set(index, { term, onDisk: true });
   if (kind === "truncated") log.entries.forEach((entry, at) => (entry.dropped ||= at >= index));
   if (kind === "locked" || kind === "prepared") log.locked = true;
   if (kind === "unlocked" || kind === "resolved" || kind === "decided") log.locked = false;
@@ -166,10 +188,12 @@ function newestIndex({ before, after, steps }, range) {
   return Math.max(0, ...replicas.map((replica) => replica.last), ...appended.map((step) => step.index));
 }
 
-function packetsAt({ packets }, current) {
+// A message that will arrive after a healing waits at its sender until then.
+function packetsAt({ packets }, current, lab) {
   return packets.flatMap((packet, id) => {
     if (current < packet.leaves || current > packet.arrives + (packet.lost ? LOST_FOR_STEPS : 0)) return [];
-    return [{ ...packet, id, place: packet.lost ? "lost" : current === packet.arrives ? "arrived" : "flying" }];
+    const onItsWay = isBlocked(lab, packet.from, packet.to) ? "held" : current === packet.arrives ? "arrived" : "flying";
+    return [{ ...packet, id, place: packet.lost ? "lost" : onItsWay }];
   });
 }
 
@@ -185,6 +209,13 @@ export function frameAt(recording, taken) {
   for (const one of settled ? [] : steps.slice(0, taken)) {
     const log = logs.get(`${one.node}/${one.range}`);
     if (log && !isConvergent(recording.protocol)) changeLog(log, one);
+    for (const node of one.kind === "replicated" ? [one.node, ...one.followers] : []) {
+      if (logs.has(`${node}/${one.range}`)) copyEntries(logs.get(`${node}/${one.range}`), one);
+    }
+    // A proposer has the values that it adopts before it sends them. Its own empty entry follows them.
+    const isItsSending = ({ kind, node, term }) => kind === "replicated" && node === one.node && term === one.term,
+      sent = one.kind === "accept" && steps.find(isItsSending);
+    if (sent && log) copyEntries(log, sent, sent.index - 1);
     if ((one.kind === "appended" || one.kind.endsWith("fetched")) && after?.values.has(one.node))
       values.set(one.node, after.values.get(one.node));
     if (one.kind === "evaluated" && one.range) asked.set(one.node, new Set(asked.get(one.node)).add(one.range));
@@ -196,8 +227,9 @@ export function frameAt(recording, taken) {
     state: !answered ? "asks" : isFailure(recording.reply) ? "failed" : "answered",
   };
   const ranges = shownRanges(recording).map((id) => ({ id, newest: newestIndex(recording, id) }));
+  const lab = step?.lab ?? before.lab;
   return {
-    lab: before.lab,
+    lab,
     protocol: recording.protocol,
     ranges,
     logs,
@@ -205,7 +237,7 @@ export function frameAt(recording, taken) {
     asked,
     client,
     step,
-    packets: packetsAt(recording, taken - 1),
+    packets: packetsAt(recording, taken - 1, lab),
   };
 }
 

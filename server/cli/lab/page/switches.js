@@ -14,6 +14,11 @@ export const known = { lab: null, views: null, throws: 0, locked: false, changed
 const cards = new Map(); // by node. They stay, so that no button goes away under the pointer.
 
 export const isDisturbed = (link) => link.cut || link.cut_from !== null || link.delay_ms > 0;
+export const linkBetween = (lab, one, other) => lab.links.find(({ a, b }) => a === Math.min(one, other) && b === Math.max(one, other));
+export function isCut(lab, from, to) {
+  const link = linkBetween(lab, from, to);
+  return Boolean(link?.cut || link?.cut_from === from);
+}
 const portOf = (address) => address.split(":").at(-1);
 
 export function reasonOf(error) {
@@ -87,6 +92,15 @@ export function switchLinks(verb, choices = {}) {
     verb,
     ...given.map(([name, value]) => (name === "one_way" ? "--one-way" : value)),
   ]);
+}
+
+// Healing ends all faults of a link. This brings back those that the user had set.
+export async function restoreFaults(links) {
+  for (const { a, b, cut, cut_from: from, delay_ms: ms } of links) {
+    if (ms) await switchLinks("delay", { ms, a, b });
+    if (cut) await switchLinks("cut", { a, b });
+    if (from) await switchLinks("cut", { a: from, b: from === a ? b : a, one_way: true });
+  }
 }
 
 function makeCard(node) {
@@ -196,6 +210,12 @@ async function askSwitches() {
   showNodes();
   showLinks();
   known.changed();
+}
+
+// The command line throws switches too, so what the page knows may be half a second old.
+export async function currentLab() {
+  for (let throws = null; throws !== known.throws; await askSwitches()) throws = known.throws;
+  return known.lab;
 }
 
 async function askViews() {

@@ -14,9 +14,9 @@ import {
   unlessRefused,
   until,
 } from "./cluster.js";
-import { goLive, isReplaying, replay, setStill } from "./player.js";
+import { currentStill, goLive, isReplaying, replay, setStill } from "./player.js";
 import { recordCommand, recordEvents, stillOf } from "./recording.js";
-import { keepAsking, known, reasonOf, switchLinks } from "./switches.js";
+import { keepAsking, known, reasonOf, restoreFaults, switchLinks } from "./switches.js";
 
 const LIST_EVERY_MS = 3000;
 const KEYS_TRIED = 40; // In search of a key in another range.
@@ -91,16 +91,24 @@ async function findSubject() {
 
 const hasCommitted = (leader) => leader && leader.commit === leader.last;
 
+// While a button or an experiment works, the drawing keeps its subject, and only follows its replicas.
+async function refreshStill() {
+  const still = currentStill(),
+    now = still && (await snapshot(still));
+  if (still && still === currentStill()) setStill(stillOf(still, now));
+}
+
 async function look() {
   if (!known.lab) return;
   try {
     if (Date.now() > bench.listed + LIST_EVERY_MS) await listKeyspaces();
     showButtons();
-    if (bench.busy || isReplaying() || chosenKeyspace().missing) return;
-    await findSubject();
+    if (isReplaying() || (!bench.busy && chosenKeyspace().missing)) return;
+    if (!bench.busy) await findSubject();
   } catch (error) {
     unlessRefused(error); // The last subject stays, which is what a cluster without a majority should show.
   }
+  if (bench.busy) return refreshStill();
   const { subject, steady } = bench;
   if (!subject) return;
   const now = await snapshot(subject),
@@ -184,6 +192,7 @@ async function elect() {
     replay(recordEvents(subject, `An election: node ${old} is cut off`, before, await awaitElection(subject, before)));
   } finally {
     await switchLinks("heal", { a: old });
+    await restoreFaults(before.lab.links.filter(({ a, b }) => a === old || b === old));
   }
 }
 
@@ -192,9 +201,10 @@ function nodesChanged() {
     $("door"),
     known.lab.nodes.map(({ id }) => ["node " + id, id]),
   );
-  if (!bench.busy) goLive();
+  if (bench.busy) return setStill(currentStill());
+  goLive();
   const last = bench.steady ?? { replicas: [], values: new Map() };
-  if (!bench.busy) setStill(stillOf(bench.subject ?? { ranges: [] }, { ...last, lab: known.lab }));
+  setStill(stillOf(bench.subject ?? { ranges: [] }, { ...last, lab: known.lab }));
 }
 
 export function watchWorkbench() {

@@ -117,7 +117,10 @@ Result<void> LabCluster::spawn_node_process(RigNode& node) {
   if (&node == nodes_.data()) {
     arguments.insert(arguments.end(), {"--bootstrap", "--initial-nodes", std::to_string(nodes_.size())});
   } else {
-    arguments.insert(arguments.end(), {"--join", nodes_[0].place.peer});
+    // Any earlier node can admit this one. With only the first, no node could be added while that one is dead.
+    std::vector<std::string_view> earlier;
+    for (const RigNode* other = nodes_.data(); other != &node; ++other) earlier.emplace_back(other->place.peer);
+    arguments.insert(arguments.end(), {"--join", fmt::to_string(fmt::join(earlier, ","))});
   }
   if (node.place.memory_budget != 0) arguments.push_back("--memory.budget=" + std::to_string(node.place.memory_budget));
   if (!node.relay) return node.process.start(arguments, SIGTERM);
