@@ -82,10 +82,11 @@ export const growth = {
     try {
       guide.doing(`Lowering the limit to ${SPLIT_LOAD} commands a second, and sending more`);
       // A new node gets a copy only from a node that has several, and only if the sites allow that move. With two copies
-      // for each node, every site has such a node.
-      await withSettings({ "cluster.split_load": SPLIT_LOAD, "cluster.split_load_time": "1s" }, () =>
-        watch("the splits", (ranges) => ranges.length * replicas >= 2 * known.lab.nodes.length),
-      );
+      // for each node, every site has such a node. Each split takes some thousand commands, so each has its own time limit.
+      const wanted = Math.ceil((2 * known.lab.nodes.length) / replicas);
+      await withSettings({ "cluster.split_load": SPLIT_LOAD, "cluster.split_load_time": "1s" }, async () => {
+        for (let made = 1; made < wanted; ++made) await watch("the next split", (ranges) => ranges.length > made);
+      });
       guide.doing("Starting a new node, which takes its share");
       joined = await joinNode(guide, keyspace);
       await watch("the first move", (ranges) => ranges.some(isOnJoined));
