@@ -48,7 +48,7 @@ def check_order(port, document, operation, target):
     for left_out in [None] + [p for p in query if p["name"] != "dry_run"]:
         named = target + "?" + "&".join("%s=%s" % (p["name"], p["example"]) for p in query if p is not left_out)
         answer = ask(port, "POST", named)
-        is_invalid = left_out["required"] if left_out else target.endswith("/split")  # A split takes a slot or a key, but not both.
+        is_invalid = (left_out and left_out["required"]) or ("slot=" in named and "key=" in named)  # A split takes only one of the two.
         expect(answer.status in ((400,) if is_invalid else (200, 409)), "POST %s answers %d" % (named, answer.status))
         check_against(document, operation, answer, named)
 
