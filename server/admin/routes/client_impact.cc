@@ -33,9 +33,12 @@ std::string stopped_keyspaces_text(const NodeAdmin& node) {
 
 bool serves_all_keys(const NodeAdmin& node) {
   const HealthSummary& health = node.health();
+  const auto concerns_clients = [](const HealthMessage& message) {
+    return message.name == "clients_paused" || message.name == "commands_fail" || message.name == "forwards_wait";
+  };
   std::string why;
   return node.cluster_ready(&why) && !health.failing() && node.write_blocks().empty() &&
-         !std::ranges::contains(health.messages, "clients_paused", &HealthMessage::name);
+         std::ranges::none_of(health.messages, concerns_clients);
 }
 
 void add_client_impact(nlohmann::json& messages, const NodeAdmin& node) {

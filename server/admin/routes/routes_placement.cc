@@ -49,7 +49,7 @@ std::optional<Problem> check_placement_request(const Request& request) {
 }
 
 // Which ranges merge, and where one splits, is decided when the request arrives. A caller who has read a dry run names
-// its effect, so that a change of the cluster in between does not turn his request into another one.
+// its effect, so that a change of the cluster in between does not turn the request into another one.
 void submit_if_effect_is(const AdminSources& s, const Request& request, const std::string& expected, bool dry_run,
                          const AdminDone& done) {
   s.node->submit_operator_request(request, true, [&s, request, expected, dry_run, done](const std::string& reply) {
