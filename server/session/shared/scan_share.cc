@@ -57,7 +57,8 @@ const ScanShare::Slots& ScanShare::slots_for_page(Instant now) {
   return listed_;
 }
 
-// Notices can be lost, and nodes can restart. So every node repeats the oldest version while that matters.
+// Notices can be lost, and nodes can restart. So every node repeats the oldest version while that matters, and
+// otherwise that clients have the map.
 Notices ScanShare::take_due_notices(Instant now) {
   Notices due;
   const auto tell = [&](uint64_t version, Duration left) {
@@ -67,12 +68,17 @@ Notices ScanShare::take_due_notices(Instant now) {
     tell(version_, kIterationMax + kTellScansEvery);  // That includes the pages which will not be told.
     tell_page_at_ = now + kTellScansEvery;
   }
-  if (clients_have_map_ && std::exchange(told_of_map_in_, version_) != version_) tell(version_, 0);
   forget_ended_scans(now);
-  if (!scans_.empty() && scans_.begin()->first < version_ && now >= repeat_at_) {
+  const bool has_new_version = clients_have_map_ && std::exchange(told_of_map_in_, version_) != version_;
+  if (now < repeat_at_ && !has_new_version) return due;
+  if (!scans_.empty() && scans_.begin()->first < version_) {
     tell(scans_.begin()->first, scans_.begin()->second - now);
-    repeat_at_ = now + kTellScansEvery;
+  } else if (clients_have_map_) {
+    tell(version_, 0);
+  } else {
+    return due;
   }
+  repeat_at_ = now + kTellScansEvery;
   return due;
 }
 
@@ -81,7 +87,7 @@ Notices ScanShare::take_due_notices(Instant now) {
 void ScanShare::hear(const Notice& notice, Instant now) {
   clients_have_map_ = true;
   const Duration left = std::min(notice.sender, (kIterationMax + kTellScansEvery) / kMillisecond) * kMillisecond;
-  if (left > kIterationMax || !scans_.contains(notice.number)) note_scan(notice.number, now + left);
+  if (left > kIterationMax || (left != 0 && !scans_.contains(notice.number))) note_scan(notice.number, now + left);
 }
 
 void ScanShare::note_scan(uint64_t version, Instant until) { scans_[version] = std::max(scans_[version], until); }

@@ -120,15 +120,28 @@ TEST_CASE_METHOD(ScanningMasters, "a cluster client gets each key once if slots 
 TEST_CASE_METHOD(ScanningMasters, "a cluster client whose map lacks a new master gets that one's keys too") {
   gather_slots_on(*nodes[0]);
   REQUIRE_THAT(ask(master(2), {"CLUSTER", "SLOTS"}), Catch::StartsWith("*"));
-  if (GENERATE(false, true)) {
+  for (const size_t node : GENERATE(std::vector<size_t>{}, std::vector<size_t>{2}, std::vector<size_t>{1, 2})) {
     h.run_for(kSecond);
-    restart(*nodes[2]);
+    restart(*nodes[node]);
     wait_until_ready();
     h.run_for(2 * kSecond);
   }
   gather_slots_on(*nodes[1]);
   scan_to_end(master(0));
   CHECK(unseen() == 0);
+}
+
+TEST_CASE("a node that has restarted learns that clients have the slot map, although that has not changed") {
+  const NodeId self{1}, other{2};
+  const auto map = [](uint64_t version, NodeId owner) { return sharding::SlotMap{version, {{0, 16383, {1}, owner}}}; };
+  ScanShare restarted, peer;
+  restarted.follow(map(1, self), self, 0);
+  peer.follow(map(1, self), other, 0);
+  peer.note_map_sent();
+  (void)peer.take_due_notices(0);
+  for (const Notice& notice : peer.take_due_notices(kSecond)) restarted.hear(notice, kSecond);
+  restarted.follow(map(2, other), self, kSecond);
+  CHECK(restarted.slots_for_page(2 * kSecond) == ScanShare::Slots{{0, 16383}});
 }
 
 TEST_CASE("a node covers its former slots for an hour after a page, and all slots while its map is behind") {
