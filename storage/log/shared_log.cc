@@ -108,7 +108,7 @@ void SharedLogImpl::add(const Record& record) {
 }
 
 void SharedLogImpl::begin_records(uint64_t bytes) {
-  if (filling_ && !filling_->empty() && !is_atomic_ && filling_->size() + bytes > options_.batch_bytes_max) seal();
+  if (filling_ && !filling_->empty() && !flush_.is_held && filling_->size() + bytes > options_.batch_bytes_max) seal();
   if (!filling_) {
     if (spare_buffers_.empty()) {
       filling_ = std::make_unique<BatchBuffer>();
@@ -130,17 +130,17 @@ void SharedLogImpl::add_to_batch(const Record& record) {
 void SharedLogImpl::seal() { sealed_.push_back(std::move(filling_)); }
 
 void SharedLogImpl::flush() {
-  flush_requested_ = true;
+  flush_.is_requested = true;
   pump();
 }
 
 // While the disk is slow, the records of many turns would otherwise pile up in one write without a limit.
 void SharedLogImpl::begin_atomic_records() {
-  if (!std::exchange(is_atomic_, true) && filling_ && filling_->size() > options_.batch_bytes_max / 2) seal();
+  if (!std::exchange(flush_.is_held, true) && filling_ && filling_->size() > options_.batch_bytes_max / 2) seal();
 }
 
 void SharedLogImpl::end_atomic_records() {
-  is_atomic_ = false;
+  flush_.is_held = false;
   flush();
 }
 
@@ -151,9 +151,9 @@ void SharedLogImpl::pump() {
   pumping_ = true;
   const std::weak_ptr<SharedLogImpl*> alive = self_;
   while (!failed_ && !in_flight_) {
-    if (flush_requested_ && !is_atomic_) {
+    if (flush_.is_requested && !flush_.is_held) {
       if (filling_ && !filling_->empty()) seal();
-      flush_requested_ = false;
+      flush_.is_requested = false;
     }
     if (sealed_.empty()) break;
     const size_t length = sealed_.front()->size();

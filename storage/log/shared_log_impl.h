@@ -39,7 +39,7 @@ class SharedLogImpl final : public SharedLog {
   void flush() override;
   void begin_atomic_records() override;
   void end_atomic_records() override;
-  bool has_open_atomic_records() const override { return is_atomic_; }
+  bool has_open_atomic_records() const override { return flush_.is_held; }
   bool writing() const override { return in_flight_ != nullptr; }
   bool has_room() const override;
   uint64_t room_bytes() const override {
@@ -120,8 +120,10 @@ class SharedLogImpl final : public SharedLog {
   std::deque<std::unique_ptr<BatchBuffer>> sealed_;
   std::vector<std::unique_ptr<BatchBuffer>> spare_buffers_;
   std::shared_ptr<BatchBuffer> in_flight_;
-  bool flush_requested_ = false;
-  bool is_atomic_ = false;  // `filling_` must not be sealed.
+  // When `filling_` is to be sealed. A flush waits for the write under way, and for the end of atomic records.
+  struct {
+    bool is_requested = false, is_held = false;
+  } flush_;
   bool pumping_ = false;
   bool unvouched_ = false;  // the newest durable batch is named by no later header
   bool failed_ = false;
