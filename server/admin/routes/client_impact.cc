@@ -45,6 +45,7 @@ void add_client_impact(nlohmann::json& messages, const NodeAdmin& node) {
   const auto begin_hint = [](nlohmann::json& message, const std::string& text) {
     message["hint"] = text + message.at("hint").get<std::string>();
   };
+  if (messages.empty()) return;  // The health may have changed since they were listed.
   if (node.health().failing()) return begin_hint(messages.front(), stopped_keyspaces_text(node));
   for (nlohmann::json& message : messages) {
     if (message.at("name") == "node_unreachable" && serves_all_keys(node))

@@ -249,10 +249,10 @@ class Summary {
   // range serves its clients, so counting it as an outage would lead the operator to a recovery that loses data.
   bool has_stand_ins(const HealthView::Range& range, const Needed& needed) const {
     if (!range.replication.sloppy) return false;
-    // Only nodes with a range of the same keyspace stand in. The view knows a keyspace by its settings.
+    // Only nodes with a range of the same keyspace stand in.
     std::set<NodeId> able;
     for (const HealthView::Range& other : view_.ranges) {
-      if (other.replication != range.replication || other.copies != range.copies) continue;
+      if (other.keyspace != range.keyspace) continue;
       able.insert_range(other.members | std::views::filter([this](NodeId node) { return reachable(node); }));
       if (able.size() >= needed.to_write) return true;
     }

@@ -51,6 +51,7 @@ struct HealthView {
     uint32_t copies = 0;  // The replication factor of the range's keyspace. 0: that of HealthView::copies.
     Replication replication = {};
     bool has_default_copies = false;  // Nobody has chosen the replication factor.
+    KeyspaceId keyspace = {};
   };
   Instant now = 0;
   NodeId self;

@@ -338,8 +338,8 @@ void NodeHealthMonitor::on_frame(const PeerIdentity& from, std::string_view fram
     state_.users_versions[from.node] = report->facts->users.version;
     data_plane_.user_store().note_version_of_peer(report->facts->users.version);
   }
-  if (const std::optional<ConfigFacts>& config = report->config)
-    state_.peer_locks[from.node] = {config->clients_need_login, config->has_admin_token};
+  const std::optional<ConfigFacts>& config = report->config;
+  state_.peer_locks[from.node] = {config && config->clients_need_login, config && config->has_admin_token};
   if (delayed) report->standby.lag_ms += round_trip / kMillisecond;  // The lag may have grown since.
   peer.well = is_healthy_report(*report);
   peer.report = std::move(*report);
@@ -547,6 +547,7 @@ HealthView NodeHealthMonitor::build_health_view() const {
   if (data_plane_.replicas().contains(kSystemRange)) add(kSystemRange);
   for (const auto& [id, descriptor] : directory.ranges()) {
     HealthView::Range& range = add(id);
+    range.keyspace = descriptor.keyspace_id;
     range.copies = directory.replication_factor(descriptor.keyspace_id);
     range.replication = directory.keyspace(descriptor.keyspace_id).replication;
     range.has_default_copies = directory.keyspace(descriptor.keyspace_id).replication_factor == 0 &&

@@ -282,6 +282,21 @@ TEST_CASE("competing changes of metadata between nodes that have always been dis
   CHECK(c.receive(*c.clients.back().second) == "+OK\r\n");
 }
 
+TEST_CASE("the nodes of another sloppy keyspace do not count as stand-ins") {
+  TestCluster c;
+  for (uint32_t number = 20; number < 23; ++number) {
+    KeyspaceRecord record{.strategy = {}, .name = "sloppy" + std::to_string(number), .number = number, .ranges = 1};
+    record.replication_factor = 2;
+    record.replication.protocol = consensus::Protocol::kQuorum;
+    record.replication.sloppy = true;
+    REQUIRE_FALSE(c.submit({.kind = Request::Kind::kCreateKeyspace, .text = record.encode()}).starts_with('-'));
+    c.h.run_for(3 * kSecond);
+  }
+  c.stop(*c.nodes.back());
+  c.h.run_for(5 * kSecond);
+  CHECK(c.nodes.front()->node->health().summary().failing());
+}
+
 TEST_CASE("the status tells of a leaderless write that waits for its replicas, before it fails") {
   TestCluster c;
   KeyspaceRecord record{.strategy = {}, .name = "leaderless", .number = 20, .ranges = 1};
