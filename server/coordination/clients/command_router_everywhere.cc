@@ -236,7 +236,12 @@ void CommandRouter::dispatch_all_ranges_command(const CommandCall& call, Instant
   const CommandCall bare{call.spec, {}, call.place, call.proto, call.target};
   const bool flushes = (call.spec->flags & kFlushes) != 0;
   const uint64_t import = flushes && call.argv.size() > 1 ? parse_import_number(call.argv[1]) : 0;
-  if (flushes && import == 0 && flush_guard_.may_require_backup()) return flush_after_backup(bare);
+  // The guard first catches up with the system range. Otherwise the flush would miss an index that is new to this node.
+  // An eventually consistent keyspace has no indexes, and must be flushable without a majority.
+  const bool may_have_indexes =
+      call.spec->form == CommandForm::kAllKeyspaces || !consensus::is_convergent(call.place.keyspace);
+  if (flushes && import == 0 && (may_have_indexes || flush_guard_.may_require_backup()))
+    return flush_after_backup(bare);
   flush_or_count_keyspaces(bare, affected_keyspaces(call), deadline, false, import);
 }
 
@@ -388,11 +393,8 @@ void CommandRouter::flush_or_count_next_keyspace(CommandCall call, std::vector<K
     if (span.generation > 1) return {&kFlushGenerationCommand, {std::to_string(span.generation)}};
     return {call.spec};
   };
-  all.done = [=, this](const std::vector<std::string>& replies, std::string_view error) {
+  const auto go_on = [=, this](const std::vector<std::string>& replies, std::string_view error) {
     const bool some = (flushed || (!counts && !replies.empty())) && !CAIRN_PLANTED("partial-flush-says-not-applied");
-    if (drops_indexes && indexes_.has_user_defined_indexes(keyspace) && refusal().empty())
-      // Drop the indexes that were created during the flush.
-      indexes_.drop_user_defined_indexes(keyspace, [](std::string_view /*error*/) {});
     if (!keyspaces.empty() && (error.empty() || error == kKeyspaceDeleted))
       return flush_or_count_keyspaces(call, keyspaces, kNever, some, import);
     if (!error.empty())
@@ -401,6 +403,15 @@ void CommandRouter::flush_or_count_next_keyspace(CommandCall call, std::vector<K
     for (std::string_view reply : replies) sum += take_head(reply).number;
     if (call.spec->form == CommandForm::kAllKeyspaces) return confirm_flush_of_all_keyspaces(call.target);
     range_router_.deliver(call.target, counts ? ":" + std::to_string(sum) + "\r\n" : "+OK\r\n");
+  };
+  all.done = [=, this](const std::vector<std::string>& replies, std::string_view error) {
+    if (!drops_indexes || !indexes_.has_user_defined_indexes(keyspace) || !refusal().empty())
+      return go_on(replies, error);
+    // These indexes were created during the flush. The reply waits, or the drop could hit one that the client creates
+    // next.
+    indexes_.drop_user_defined_indexes(keyspace, [=, first_error = std::string(error)](std::string_view drop_error) {
+      go_on(replies, first_error.empty() ? drop_error : first_error);
+    });
   };
   broadcast_to_ranges(loop_, ranges_, range_router_, std::move(all));
 }

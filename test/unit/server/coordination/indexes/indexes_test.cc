@@ -323,5 +323,19 @@ TEST_CASE_METHOD(Indexed, "the long text of an inline hash gets a digest, and it
   CHECK(pipeline(session, {count("first"), count("other")}) == Words{total(0), total(1)});
 }
 
+TEST_CASE_METHOD(Indexed, "FLUSHDB drops an index that its node has not heard of yet") {
+  test::HarnessNode& system_leader = *find_leader(RangeId{0});
+  test::HarnessNode& lagging = *nodes[&system_leader == nodes[0] ? 1 : 0];
+  Session &creator = client(system_leader), &flusher = client(lagging);
+  cut_link(system_leader, lagging);
+  create(creator, {}, {"t", "TAG"});
+  REQUIRE(lagging.node->directory().indexes({}).record.find("i") == nullptr);
+  send(flusher, {{"FLUSHDB"}});
+  h.run_for(kSecond);
+  heal_link(system_leader, lagging);
+  REQUIRE(receive(flusher) == "+OK\r\n");
+  CHECK(ask(creator, {"FT._LIST"}) == "*0\r\n");
+}
+
 }  // namespace
 }  // namespace cairn::server
