@@ -7,6 +7,7 @@
 #include "server/call/command_sink.h"
 #include "server/call/outcome.h"
 #include "server/replica/replica.h"
+#include "server/session/connection/pipeline_failure.h"
 #include "test/sim/crossing/contents.h"
 #include "test/sim/crossing/refusals.h"
 
@@ -74,7 +75,7 @@ bool Judge::is_not_applied(const Commands& unit, const Reply& reply) {
   return true;
 }
 
-void Judge::check_allowed(const Commands& unit, const Reply& failure) const {
+void Judge::check_allowed(const Commands& unit, const Reply& failure) {
   // A command of which a part is done names the error of another part, without its promise.
   constexpr std::string_view kBeforeCause = "because a part has failed: ";
   if (const size_t at = failure.text.find(kBeforeCause);
@@ -100,7 +101,12 @@ void Judge::check_allowed(const Commands& unit, const Reply& failure) const {
   const auto flushes_all = [](const Command& command) { return command.spec().name == "FLUSHALL"; };
   if (trial_.is(kMeanwhile, "keyspace deletion") && !down && std::ranges::any_of(unit, flushes_all)) return;
   // A transaction across ranges knows that it was not applied.
-  if (allowance_.needs_all && allowance_.doubt && failure.text.contains("did not reach its durability")) return;
+  if (allowance_.needs_all && allowance_.doubt && failure.text.contains("did not reach its durability")) {
+    has_missed_durability_ = true;
+    return;
+  }
+  // docs/using/clients.md: the rest of its pipeline is refused.
+  if (has_missed_durability_ && failure.text == server::kBehindFailure) return;
   // The next leader waits for the copy of the dead one, which may lead again before it has it.
   const bool lacks_copies = failure.text.starts_with(server::kShortOfDurability.substr(1)) ||
                             (allowance_.needs_all && failure.text.contains("before it was confirmed"));

@@ -86,7 +86,7 @@ class Judge {
   Outcome send_again(Line& line, const Form& form, const Commands& unit, const Manner& manner, Outcome first);
   std::pair<Command, Reply> without_failed_samples(const Command& command, const Reply& reply);
   bool is_not_applied(const Commands& unit, const Reply& reply);  // throws if that is not allowed
-  void check_allowed(const Commands& unit, const Reply& failure) const;
+  void check_allowed(const Commands& unit, const Reply& failure);
   std::optional<GiveUp> excuse_for_reply(const Command& command) const;
   Violation differs(const std::string& difference) const;
   void note_script_flush(const Command& command, const Reply& reply);
@@ -106,6 +106,7 @@ class Judge {
   UnnotifiedChanges unnotified_;
   size_t copies_ = 0;  // of the unit that was answered last
   bool failed_ = false;
+  bool has_missed_durability_ = false;
   bool kill_follows_ = false;       // in the pipeline that is being judged
   bool has_token_ = false;          // The unit that is being judged has one.
   bool chance_has_chosen_ = false;  // The clusters differ until the DEL behind the last command has run.
