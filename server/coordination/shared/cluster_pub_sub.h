@@ -171,7 +171,7 @@ class ClusterPubSub final : DataPlanePart, public Peers {
   std::deque<std::pair<Tenure, uint64_t>> ending_;
   std::map<Tenure, Instant> ended_;  // The ends that this node has recently announced.
   Instant scripts_publish_until_ = 0, tell_of_scripts_at_ = 0;
-  // The ranges for which this node reaches no leader. kNever: their subscribers have been closed.
+  // The ranges for which this node reaches no leader, and since when their subscribers have not been closed.
   std::map<RangeId, Instant> unled_since_;
   Instant look_for_leaders_at_ = 0;
   std::vector<NodeId> receivers_;  // This buffer is kept only to save allocations.

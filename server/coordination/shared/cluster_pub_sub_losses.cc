@@ -144,20 +144,20 @@ void ClusterPubSub::close_subscribers(const MessageScope& scope) {
   if (hub_.listeners.has_subscribers()) hub_.listeners.note_loss(widened_by_scripts(scope), audience_->events() != 0);
 }
 
-// A node that is cut off hears of no loss. Its subscribers must not wait for the link, because another node may serve
-// them. So it closes them again and again. Otherwise once is enough, because the next leader reports its own loss.
+// A node cannot tell a range without a leader from one whose leader it does not reach, and would hear of no loss from
+// that leader. Its subscribers must not wait for the link, because another node may serve them. So it closes them again
+// and again.
 void ClusterPubSub::close_subscribers_of_unled_ranges(Instant now) {
   if (!hub_.listeners.has_subscribers() && unled_since_.empty()) return;
   const std::map<RangeId, Instant> before = std::exchange(unled_since_, {});
-  const bool is_cut_off = range_router_.expected_leader(RangeId{0}).value == 0;
   for (const auto& [range, row] : node_.directory.ranges()) {
     const std::optional<MessageScope> scope = MessageScope::of_range(row);
     if (!scope || range_router_.expected_leader(range).value != 0) continue;
     const auto known = before.find(range);
-    const Instant since = known != before.end() && !(is_cut_off && known->second == kNever) ? known->second : now;
-    const bool is_over = since != kNever && now >= since + std::max(node_.options.wait_for_leader, kUnledMin);
+    const Instant since = known != before.end() ? known->second : now;
+    const bool is_over = now >= since + std::max(node_.options.wait_for_leader, kUnledMin);
     if (is_over) close_subscribers(*scope);
-    unled_since_[range] = is_over ? kNever : since;
+    unled_since_[range] = is_over ? now : since;
   }
 }
 

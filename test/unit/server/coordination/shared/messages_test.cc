@@ -209,6 +209,23 @@ TEST_CASE_METHOD(Listening, "a node that stays cut off closes its subscribers, b
   CHECK_FALSE(elsewhere.wants_close());
 }
 
+TEST_CASE("a node that reaches the system range but no leader of a channel closes each new subscriber") {
+  test::TestCluster c({.nodes = 5}, [](size_t /*node*/, NodeOptions& options) { options.balance = false; });
+  const sharding::RangeDescriptor row = *c.first_running().directory().find_range(c.range_of(""));
+  std::vector<test::HarnessNode*> holders = c.nodes;
+  std::erase_if(holders, [&](auto* node) { return row.replica_on(node->node->identity().node).value == 0; });
+  REQUIRE(holders.size() == 3);
+  c.stop(*holders[1]);
+  c.stop(*holders[2]);
+  for (int round = 0; round < 2; ++round) {
+    Session& listener = c.client(*holders[0]);
+    c.ask(listener, {"SUBSCRIBE", "c"});
+    c.h.run_for(holders[0]->options.wait_for_leader + 3 * kSecond);
+    REQUIRE(c.find_leader(RangeId{0}) != nullptr);
+    CHECK(listener.wants_close());
+  }
+}
+
 TEST_CASE_METHOD(Listening, "a subscriber that its channel's leader has not heard of is closed when the link returns") {
   cut_off(far);
   Session& listener = subscriber(far);
