@@ -47,7 +47,9 @@ void Coordination::stop_transactions_and_exports() {
 }
 
 void Coordination::on_peer_liveness_changed(NodeId peer, bool newly_connected) {
-  if (newly_connected) pub_sub_.resend_subscriptions_on_connect(peer);
+  if (!newly_connected) return;
+  pub_sub_.resend_subscriptions_on_connect(peer);
+  if (!node_.first_life) hub_.scan_share.note_peer_after_restart(loop_.now());
 }
 
 // Only consistent snapshots send requests directly to a peer. Routing handles the loss for the requests of other parts.

@@ -43,6 +43,10 @@ void ScanShare::follow(const sharding::SlotMap& map, NodeId self, Instant now) {
   tell_page_at_ = 0;
 }
 
+void ScanShare::note_peer_after_restart(Instant now) {
+  if (uninformed_until_ == 0) uninformed_until_ = now + 2 * kTellScansEvery;
+}
+
 const ScanShare::Slots& ScanShare::slots_for_page(Instant now) {
   forget_ended_scans(now);
   note_scan(version_, now + kIterationMax);
@@ -50,7 +54,7 @@ const ScanShare::Slots& ScanShare::slots_for_page(Instant now) {
   listed_.clear();
   listed_until_ = now + kListedFor;
   // A newer version, which another node has used already, may have given any slot to this one.
-  if (scans_.rbegin()->first > version_) return listed_ = {kEverySlot};
+  if (scans_.rbegin()->first > version_ || now < uninformed_until_) return listed_ = {kEverySlot};
   for (const auto& [stretch, version] : held_) {
     if (version >= scans_.begin()->first) add_stretch(listed_, stretch);
   }

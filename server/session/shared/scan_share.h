@@ -24,6 +24,9 @@ class ScanShare {
 
   void follow(const sharding::SlotMap& map, NodeId self, Instant now);
   void note_map_sent() { clients_have_map_ = true; }  // A client has asked this node for the slot map.
+  // The node has forgotten the iterations that are under way. Its pages cover all slots until its first peer has had
+  // the time to tell it.
+  void note_peer_after_restart(Instant now);
   const Slots& advertised() const { return advertised_; }
 
   // Notes that this node serves a page now, and returns the slots to cover.
@@ -51,6 +54,7 @@ class ScanShare {
   Instant listed_until_ = 0;
   bool has_untold_page_ = false;
   Instant tell_page_at_ = 0, repeat_at_ = 0;
+  Instant uninformed_until_ = 0;
 };
 
 }  // namespace cairn::server

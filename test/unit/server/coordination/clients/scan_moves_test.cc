@@ -144,6 +144,16 @@ TEST_CASE("a node that has restarted learns that clients have the slot map, alth
   CHECK(restarted.slots_for_page(2 * kSecond) == ScanShare::Slots{{0, 16383}});
 }
 
+TEST_CASE("a node that has restarted covers all slots until a peer has had the time to tell it of scans") {
+  const NodeId self{1}, other{2};
+  ScanShare share;
+  share.follow({5, {{0, 99, {1}, self}, {100, 16383, {2}, other}}}, self, 0);
+  share.note_peer_after_restart(60 * kSecond);
+  CHECK(share.slots_for_page(61 * kSecond) == ScanShare::Slots{{0, 16383}});
+  share.note_peer_after_restart(62 * kSecond);
+  CHECK(share.slots_for_page(62 * kSecond) == ScanShare::Slots{{0, 99}});
+}
+
 TEST_CASE("a node covers its former slots for an hour after a page, and all slots while its map is behind") {
   const NodeId self{1}, other{2};
   const auto map = [&](uint64_t version, NodeId owner_of_second) {
