@@ -20,6 +20,16 @@ void ClusterWallClock::record_peer_time(NodeId node, uint64_t its_wall_ms, uint6
   if (!ever_confirmed_) update_from_median_clock(distance(wall_ms, now), now);
 }
 
+uint64_t ClusterWallClock::latest_peer_time_ms(Instant now) const {
+  int64_t latest_ms = 0;
+  for (const auto& [node, report] : reports_) {
+    // Two clocks that agree with the median may differ by twice the tolerance.
+    if (kept_ && report.distance <= *kept_ + 2 * kToleranceMs)
+      latest_ms = std::max(latest_ms, report.distance + static_cast<int64_t>(now / kMillisecond));
+  }
+  return static_cast<uint64_t>(latest_ms);
+}
+
 void ClusterWallClock::update_from_median_clock(int64_t own, Instant now) {
   std::vector<int64_t> clocks{own};
   for (const auto& [node, report] : reports_) clocks.push_back(report.distance);

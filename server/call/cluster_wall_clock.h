@@ -22,6 +22,8 @@ class ClusterWallClock {
     const bool follows = alone_ || !kept_ || agree(distance(wall_ms, now), *kept_);
     return follows ? wall_ms : static_cast<uint64_t>(*kept_ + static_cast<int64_t>(now / kMillisecond));
   }
+  // Returns the time of the peer whose clock is furthest ahead, or 0. A clock that no node would follow does not count.
+  uint64_t latest_peer_time_ms(Instant now) const;
   // Whether most of the nodes that report their clocks agree with time_ms(), or the cluster has no other node.
   bool confirmed() const { return confirmed_; }
 

@@ -58,6 +58,7 @@ class Loop {
     const uint64_t agreed_ms = time_.time_ms(own_ms, at);
     return agreed_ms == own_ms ? own_us : agreed_ms * 1000 + at % kMillisecond / kMicrosecond;
   }
+  uint64_t latest_peer_time_ms() const { return time_.latest_peer_time_ms(now()); }
   // Returns how long the loop's thread has had a CPU. It may cost a system call.
   Duration processor_time() const { return env_.processor_time != nullptr ? env_.processor_time() : now(); }
   bool time_is_confirmed() const { return time_.confirmed(); }

@@ -102,6 +102,8 @@ void TransactionParticipant::begin() {
   begun_ = true;
   // The former leader's clock may be ahead, and its scripts may have seen any TIME within its last stamp.
   raise_script_time(replica_, replica_.clock.newest_ms() * 1000 + 999);
+  // Scripts that only read have left no stamp. The two milliseconds make up for the rounding of the clocks' reports.
+  raise_script_time(replica_, (replica_.loop.latest_peer_time_ms() + 2) * 1000);
   if (CAIRN_PLANTED("serve-before-intents")) return;
   const Instant now = replica_.loop.now();
   for (const auto& [id, record] : replica_.intents.records()) {

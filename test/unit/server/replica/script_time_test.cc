@@ -85,5 +85,22 @@ TEST_CASE("TIME rises through short and long scripts on a key, and at a leader w
   }
 }
 
+TEST_CASE("TIME of scripts that only read rises at a leader whose clock is behind") {
+  test::QuietRange c;
+  const test::QuietRange::Words reads{"EVAL", "redis.call('GET', KEYS[1])" + kReturnsTime, "1", "k"};
+  test::HarnessNode &first = c.leader(), &heir = c.follower();
+  c.clock_of(first).ahead_ms = 1900;
+  c.h.run_for(6 * kSecond);
+  const std::string before = c.ask(first, reads);
+  REQUIRE_THAT(before, Catch::StartsWith(":"));
+  if (GENERATE(false, true)) {
+    c.stop(first);
+  } else {
+    c.order({.kind = Request::Kind::kTransfer, .range = c.range, .node = heir.node->identity().node});
+    c.wait([&] { return c.replica(heir).leads(); }, "the transfer");
+  }
+  CHECK(c.ask(heir, reads) > before);
+}
+
 }  // namespace
 }  // namespace cairn::server
