@@ -105,14 +105,25 @@ void for_each_row_to_copy(Call& call, const std::string& prefix, Visit visit) {
   }
 }
 
+bool is_chunk_of(const std::set<uint64_t>& versions, std::string_view suffix) {
+  return suffix.size() >= sizeof(uint64_t) && versions.contains(get_big_u64(suffix.data()));
+}
+
+void add_chunk_version_of_field(Encoding encoding, std::string_view row, std::set<uint64_t>& versions) {
+  if (ElementValue value; decode_element(encoding, row, value) && value.chunked) versions.insert(value.version);
+}
+
 // With `chunk_versions` the rows are the chunks of a hash, and only those of these versions are copied.
 void copy_rows(Call& call, const std::string& from, const std::string& to,
                const std::set<uint64_t>* chunk_versions = nullptr) {
   RowView& rows = call.ctx.rows;
   if (rows.bulk != nullptr) return rows.bulk->copy_bulk(from, to);
+  if (rows.across_ranges && chunk_versions == nullptr) {
+    const std::array copies{RowCopy{from, to}};
+    if (rows.remote->try_to_stream(copies)) return;
+  }
   for_each_row_to_copy(call, from, [&](std::string_view suffix, std::string_view value) {
-    const bool has_version = suffix.size() >= sizeof(uint64_t);
-    if (chunk_versions != nullptr && !(has_version && chunk_versions->contains(get_big_u64(suffix.data())))) return;
+    if (chunk_versions != nullptr && !is_chunk_of(*chunk_versions, suffix)) return;
     rows.put(to + std::string(suffix), value);
     call.wrote_row();
   });
@@ -126,9 +137,22 @@ std::set<uint64_t> chunk_versions_in_use(Call& call, const std::string& key_pref
   if (call.ctx.rows.bulk != nullptr) return versions;
   const std::string fields = sharding::version_prefix(key_prefix, sharding::RowKind::kElement, hash.version);
   for_each_row_to_copy(call, fields, [&](std::string_view /*field*/, std::string_view row) {
-    if (ElementValue value; decode_element(hash.encoding, row, value) && value.chunked) versions.insert(value.version);
+    add_chunk_version_of_field(hash.encoding, row, versions);
   });
   return versions;
+}
+
+// Streamed fields pass only once, so here they come before the chunks, and tell on their way which ones are in use.
+bool try_to_stream_long_values(RowView& rows, Encoding encoding, RowCopy fields, RowCopy chunks) {
+  if (!rows.across_ranges) return false;
+  const auto in_use = std::make_shared<std::set<uint64_t>>();
+  fields.keeps = [encoding, in_use](std::string_view /*field*/, std::string_view row) {
+    add_chunk_version_of_field(encoding, row, *in_use);
+    return true;
+  };
+  chunks.keeps = [in_use](std::string_view suffix, std::string_view /*chunk*/) { return is_chunk_of(*in_use, suffix); };
+  const std::array copies{std::move(fields), std::move(chunks)};
+  return rows.remote->try_to_stream(copies);
 }
 
 // argv[2] is absent.
@@ -176,17 +200,24 @@ Answered copy_key(EvalContext& ctx, KeyspaceId from_keyspace, Argv argv, const M
   if (from.has_more_rows() && (is_string || call.expect(WorkBudget::kRow * from.count))) {
     const std::string source = prefix_of_key(from_keyspace, argv[1]);
     const uint64_t version = ctx.rows.next_owner(to.key_prefix());
+    const auto rows_of = [&](sharding::RowKind kind) {
+      return RowCopy{sharding::version_prefix(source, kind, from.version),
+                     sharding::version_prefix(to.key_prefix(), kind, version)};
+    };
     const auto copy = [&](sharding::RowKind kind, const std::set<uint64_t>* chunk_versions = nullptr) {
-      copy_rows(call, sharding::version_prefix(source, kind, from.version),
-                sharding::version_prefix(to.key_prefix(), kind, version), chunk_versions);
+      const RowCopy prefixes = rows_of(kind);
+      copy_rows(call, prefixes.from, prefixes.to, chunk_versions);
     };
     if (from.long_values && !skip_chunk_versions(ctx.rows, source, from.version, to.key_prefix())) call.rows_missing();
-    if (from.long_values) {
+    const bool has_streamed_fields =
+        from.long_values && try_to_stream_long_values(ctx.rows, from.encoding, rows_of(sharding::RowKind::kElement),
+                                                      rows_of(sharding::RowKind::kChunk));
+    if (from.long_values && !has_streamed_fields) {
       const std::set<uint64_t> in_use = chunk_versions_in_use(call, source, from);
       copy(sharding::RowKind::kChunk, &in_use);  // before the rows that name them
     }
     if (is_string) copy(sharding::RowKind::kChunk);
-    if (from.is_exploded()) copy(sharding::RowKind::kElement);
+    if (from.is_exploded() && !has_streamed_fields) copy(sharding::RowKind::kElement);
     if (from.is_collection() || from.first_due.ms != 0) copy(sharding::RowKind::kCollection);
     mark_key(ctx, to.key_prefix());
     put_u64(row, version);

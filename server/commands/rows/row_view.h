@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <functional>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -293,6 +294,13 @@ class BulkWriter {
   virtual bool leaves_at_most(RowView::Effects most) = 0;
 };
 
+// The rows under `from` are to be written under `to`, which is the prefix of a fresh version.
+struct RowCopy {
+  std::string from, to;
+  // If set, it sees each row once, without the prefix, and leaves the row out by returning false.
+  std::function<bool(std::string_view suffix, std::string_view value)> keeps = {};
+};
+
 // What a view owes if it fetches keys from the leaders of other ranges.
 class RemoteKeys {
  public:
@@ -303,6 +311,8 @@ class RemoteKeys {
                                 RowView::PageEnd& end) = 0;
   // A script has called use_key() for all keys of its next command. The view may fetch them together.
   virtual void await_used_keys() = 0;
+  // True: the view makes these copies of one key's rows by itself, in this order and before the commit.
+  virtual bool try_to_stream(std::span<const RowCopy> copies) = 0;
 };
 
 }  // namespace cairn::server

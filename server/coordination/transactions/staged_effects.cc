@@ -31,8 +31,8 @@ bool deletes_rows_under(const storage::WriteBatch& operations, const std::set<st
 }
 }  // namespace
 
-std::optional<StagedEffects> StagedEffects::take_from(storage::WriteBatch& effects, RowView::Effects entry_max,
-                                                      TransactionReadCache& rows) {
+std::optional<StagedEffects> StagedEffects::take_from(storage::WriteBatch& effects, std::span<const RowCopy> copies,
+                                                      RowView::Effects entry_max, TransactionReadCache& rows) {
   const auto size_of = [](const storage::WriteBatch& batch) {
     return RowView::Effects{batch.bytes().size(), batch.count()};
   };
@@ -40,6 +40,7 @@ std::optional<StagedEffects> StagedEffects::take_from(storage::WriteBatch& effec
   StagedEffects staged;
   storage::WriteBatch rest;
   std::set<std::string_view> prefixes;
+  for (const RowCopy& copy : copies) prefixes.insert(copy.to);
   storage::BatchReader reader(effects.bytes());
   for (storage::Op op{}; reader.next(op);) {
     const std::string_view prefix = op.kind == storage::OpKind::kPut ? new_version_prefix_of(op.key, rows) : "";
@@ -56,8 +57,25 @@ std::optional<StagedEffects> StagedEffects::take_from(storage::WriteBatch& effec
   if (prefixes.size() > kStagedPrefixesMax || !size_of(rest).within(entry_max) || deletes_rows_under(rest, prefixes))
     return std::nullopt;
   for (const std::string_view prefix : prefixes) put_bytes(staged.prefixes, prefix);
+  staged.copies.assign(copies.begin(), copies.end());
+  if (!copies.empty())
+    staged.next_page = {
+        .prefix = copies.front().from, .start_after = {}, .rows_max = rows_max, .bytes_max = kStagedPieceMax.bytes};
   effects = std::move(rest);
   return staged;
+}
+
+void StagedEffects::add_copied_page(const RowAnswer::Page& page) {
+  const RowCopy& copy = copies.front();
+  storage::WriteBatch piece;
+  for (const auto& [row_key, value] : page.rows) {
+    const std::string_view suffix = std::string_view(row_key).substr(copy.from.size());
+    if (!copy.keeps || copy.keeps(suffix, value)) piece.put(std::string(copy.to).append(suffix), value);
+  }
+  if (piece.count() != 0) pieces.push_back(std::move(piece));
+  next_page.start_after = page.end.complete ? "" : page.end.reached;
+  if (page.end.complete) copies.pop_front();
+  if (!copies.empty()) next_page.prefix = copies.front().from;
 }
 
 }  // namespace cairn::server

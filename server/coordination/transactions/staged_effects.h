@@ -5,6 +5,7 @@
 
 #include <deque>
 #include <optional>
+#include <span>
 #include <string>
 
 #include "server/coordination/transactions/transaction_read_cache.h"
@@ -14,12 +15,15 @@ namespace cairn::server {
 
 struct StagedEffects {
   std::deque<storage::WriteBatch> pieces;
-  std::string prefixes;  // The version prefixes of the pieces' rows, encoded as words.
+  std::string prefixes;        // The version prefixes of the pieces' rows, encoded as words.
+  std::deque<RowCopy> copies;  // They become further pieces, page by page.
+  storage::RowPage next_page;  // The next page of the first copy, if there is one.
 
   // Leaves the other operations in `effects`. Returns nothing, and changes nothing, if those would still exceed
   // `entry_max`, or if they delete rows of a new version, which would then depend on their order.
-  static std::optional<StagedEffects> take_from(storage::WriteBatch& effects, RowView::Effects entry_max,
-                                                TransactionReadCache& rows);
+  static std::optional<StagedEffects> take_from(storage::WriteBatch& effects, std::span<const RowCopy> copies,
+                                                RowView::Effects entry_max, TransactionReadCache& rows);
+  void add_copied_page(const RowAnswer::Page& page);  // Takes the answer to `next_page`.
 };
 
 }  // namespace cairn::server

@@ -416,20 +416,38 @@ void TransactionAttempt::on_evaluated(Evaluated result) {
 // The pieces go one by one, so that the commands of other clients get into the log between them.
 void TransactionAttempt::stage_next_piece_or_prepare() {
   TransactionEvaluator::Part& part = evaluator().parts()[anchor_];
-  if (part.staged && !part.staged->pieces.empty()) {
-    const std::string body = PrepareRequest{.last_version = part.last_version,
-                                            .keys = part.staged->prefixes,
-                                            .effects = part.staged->pieces.front().bytes()}
-                                 .encode();
-    part.staged->pieces.pop_front();
+  if (part.staged && !(part.staged->pieces.empty() && part.staged->copies.empty())) {
+    StagedEffects& staged = *part.staged;
     begin_parallel_requests(&TransactionAttempt::stage_next_piece_or_prepare);
-    const RangeShare& anchor = shares_[anchor_];
-    sender_.send(kStageStep, anchor.first_key, {plan_.id, anchor.token, body, {}}, make_step_reply_callback());
+    if (!staged.pieces.empty()) {
+      const std::string body =
+          PrepareRequest{
+              .last_version = part.last_version, .keys = staged.prefixes, .effects = staged.pieces.front().bytes()}
+              .encode();
+      staged.pieces.pop_front();
+      const RangeShare& anchor = shares_[anchor_];
+      sender_.send(kStageStep, anchor.first_key, {plan_.id, anchor.token, body, {}}, make_step_reply_callback());
+    }
+    if (staged.pieces.empty() && !staged.copies.empty() && !trouble_) request_page_to_copy(staged.next_page);
     return continue_if_last_reply();
   }
   if (!owner_.before_prepare || !owner_.before_prepare()) return end_and_notify_owner(End::kAgain);
   if (trouble_) return end_and_notify_owner(*trouble_);
   begin_prepare_phase();
+}
+
+void TransactionAttempt::request_page_to_copy(const storage::RowPage& page) {
+  const RangeShare& source = shares_[evaluator().rows().find_or_add_key_of_row(page.prefix)->share];
+  const std::string body = RowRequest{.mode = LockMode::kExclusive, .pages = {page}}.encode();
+  ++unanswered_;
+  sender_.send(kTryStep, source.first_key, {plan_.id, source.token, body, {}},
+               [self = shared_from_this()](std::string_view reply) {
+                 const std::optional<RowAnswer> answer = RowAnswer::decode(reply);
+                 if (!answer) self->record_retry_or_failure(reply);
+                 if (answer && !answer->pages.empty() && !self->over_)
+                   self->evaluator().parts()[self->anchor_].staged->add_copied_page(answer->pages.front());
+                 self->continue_if_last_reply();
+               });
 }
 
 void TransactionAttempt::add_receipt(const TransactionReceipt& receipt) {

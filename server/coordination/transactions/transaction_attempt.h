@@ -140,6 +140,7 @@ class TransactionAttempt : public std::enable_shared_from_this<TransactionAttemp
   void on_evaluated(TransactionEvaluator::Result result);
   void release_and_confirm_locks();
   void stage_next_piece_or_prepare();
+  void request_page_to_copy(const storage::RowPage& page);
   void begin_prepare_phase();
   void send_commit_decision();
   void on_decision_reply(std::string_view reply);

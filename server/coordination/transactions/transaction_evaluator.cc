@@ -27,6 +27,8 @@ constexpr size_t kCostOfKeyHere = 4;
 constexpr uint64_t kKeysThatFitMin = 100'000;  // Even on a small node, guessing must find many keys in one run.
 constexpr uint64_t kWorkOfCheck = 16;  // A script does about this many units between two calls of script_may_go_on().
 
+constexpr size_t kCopiedInMemoryMax = 16U << 20;
+
 // Reading the CPU time is a system call, which costs as much as a quick command.
 constexpr size_t kCommandsBetweenClocks = 64;
 bool is_quick(const CommandSpec& spec) { return (spec.flags & kFast) != 0 || spec.name == "SET"; }
@@ -78,7 +80,8 @@ TransactionEvaluator::TransactionEvaluator(std::vector<OwnedCommand> commands, F
       rows_(facts_.keyspace.keyspace_id, facts_.options.origin_rows_max),
       replies_(commands_.size()),
       refusals_(commands_.size()),
-      script_calls_(commands_.size()) {
+      script_calls_(commands_.size()),
+      streamed_({kCopiedInMemoryMax, effects_limit_per_range().count}) {
   if (catalog != nullptr &&
       (catalog->has_index_with_scope(search::Scope::kGlobal) || catalog->has_index_with_scope(search::Scope::kAsync)))
     index_updater_.emplace(static_cast<RowView&>(*this));
@@ -172,7 +175,7 @@ bool TransactionEvaluator::suspend_until_rows_fetched() {
   suspend_coroutine(Result::kNeedsRows);
   if (cancelled_) return false;
   for (Part& part : parts_) part.last_version = std::max(part.last_version, part.version_counter);
-  outdated_ = rows_.has_newly_expired_key(expiry_stops_at_ms, now_ms());
+  outdated_ = rows_.has_newly_expired_key(expiry_stops_at_ms, now_ms()) || streamed_.has_underestimated_source();
   return true;
 }
 
@@ -185,7 +188,7 @@ TransactionEvaluator::Result TransactionEvaluator::run_and_distribute_effects() 
     running = std::ranges::count(refusals_, Refusal::kNone);
     result = run_commands();
   }
-  if (result == Result::kDone) split_effects_by_range();
+  if (result == Result::kDone && !split_effects_by_range()) result = Result::kNeedsRows;
   own_.reset();
   return result;
 }
@@ -199,6 +202,7 @@ TransactionEvaluator::Result TransactionEvaluator::run_commands() {
   lookups_ = {};
   script_us_ = 0;
   guessing_.run = {};
+  streamed_.begin_run();
   outdated_ = read_time_ = false;
   expiry_stops_at_ms = now_ms();
   for (Part& part : parts_) part.last_version = part.version_counter;
@@ -257,8 +261,8 @@ void TransactionEvaluator::store_refusal_under_token(size_t command) {
 
 // Divides effects and events among the ranges. An event is normally sent by the range of its key, in order with that
 // key's other events. But subscribers pair the two events of a RENAME by their order, so then all events are sent
-// together.
-void TransactionEvaluator::split_effects_by_range() {
+// together. False: the copies cannot be streamed, and another run has to make them.
+bool TransactionEvaluator::split_effects_by_range() {
   CAIRN_ASSERT_MSG(!must_run_again(), "a run that has guessed would give effects");
   messages_.clear();
   storage::WriteBatch effects;
@@ -269,9 +273,15 @@ void TransactionEvaluator::split_effects_by_range() {
   }
   effects = {};
   const Effects entry_max = effects_limit_per_range();
-  for (Part& part : parts_) {
-    if (level >= kStagedEffectsLevel && !Effects{part.effects.bytes().size(), part.effects.count()}.within(entry_max))
-      part.staged = StagedEffects::take_from(part.effects, entry_max, rows_);
+  for (size_t share = 0; share < parts_.size() && level >= kStagedEffectsLevel; ++share) {
+    Part& part = parts_[share];
+    const auto copies = streamed_.go_to(share) ? std::span(streamed_.copies()) : std::span<const RowCopy>();
+    if (copies.empty() && Effects{part.effects.bytes().size(), part.effects.count()}.within(entry_max)) continue;
+    part.staged = StagedEffects::take_from(part.effects, copies, entry_max, rows_);
+    if (part.staged || copies.empty()) continue;
+    streamed_.give_up();
+    for (Part& any : parts_) any = {.version_counter = any.version_counter};
+    return false;
   }
   const bool events_together = has_cross_range_rename(notices, rows_);
   for (Notice& notice : notices) {
@@ -285,6 +295,22 @@ void TransactionEvaluator::split_effects_by_range() {
                       ? parts_.at(rows_.find_or_add_key(key_of_event(notice)).share).notices
                       : messages_);
   }
+  return true;
+}
+
+bool TransactionEvaluator::try_to_stream(std::span<const RowCopy> copies) {
+  const TransactionReadCache::Key* source = find_or_fetch_key_of_row(copies.front().from);
+  const TransactionReadCache::Key* target = find_or_fetch_key_of_row(copies.front().to);
+  if (run_again_if_streamed(copies.front().from)) return false;
+  return level >= kStagedEffectsLevel && source != nullptr && target != nullptr &&
+         streamed_.try_to_add(copies, *source, *target);
+}
+
+// True: a later command uses the elements of a key that was renamed, and the run does not have them.
+bool TransactionEvaluator::run_again_if_streamed(std::string_view rows) {
+  if (!streamed_.overlaps(rows)) return false;
+  streamed_.give_up();
+  return outdated_ = true;
 }
 
 TransactionReadCache::Key* TransactionEvaluator::find_or_fetch_key_of_row(std::string_view row_key) {
@@ -299,6 +325,7 @@ TransactionEvaluator::Part* TransactionEvaluator::range_part_for_row(std::string
 }
 
 RowResult TransactionEvaluator::get(std::string_view row_key) {
+  if (run_again_if_streamed(row_key)) return {RowState::kNeedsRows, {}};
   if (const Overlay::Row* own = own_->find_latest_write(row_key))
     return {own->deleted ? RowState::kAbsent : RowState::kFound, own->value};
   RowResult row = rows_.get_or_mark_for_fetch(row_key);
@@ -307,6 +334,7 @@ RowResult TransactionEvaluator::get(std::string_view row_key) {
 }
 
 RowState TransactionEvaluator::page(const storage::RowPage& page, const RowVisit& visit, PageEnd& end) {
+  if (run_again_if_streamed(page.prefix)) return RowState::kNeedsRows;
   uint64_t batch = 0;
   return PendingRows(own_->sorted_rows(), page, work).merge(visit, end, batch, [&](const RowVisit& merged) {
     // If the page itself is missing, no row was visited. Otherwise the visitor has missed some other row.
@@ -356,7 +384,10 @@ bool TransactionEvaluator::has_marks(std::string_view key_prefix) const {
 
 bool TransactionEvaluator::track_write_and_check_key_known(std::string_view row_key, bool is_prefix) {
   if (index_updater_) index_updater_->track_key_of_written_row(row_key, is_prefix);
-  return find_or_fetch_key_of_row(row_key) != nullptr;
+  (void)run_again_if_streamed(row_key);
+  TransactionReadCache::Key* key = find_or_fetch_key_of_row(row_key);
+  if (key != nullptr && (is_prefix || row_key.size() > key->prefix.size() + 1)) key->has_written_rows = true;
+  return key != nullptr;
 }
 
 void TransactionEvaluator::put(std::string_view row_key, std::string_view value) {
@@ -391,6 +422,7 @@ void TransactionEvaluator::skip_versions(std::string_view key_prefix, uint64_t l
 void TransactionEvaluator::end_command() {
   ++guessing_.run.commands;
   used_keys_.clear();
+  streamed_.end_command();
   drop_kept();
   own_->free_superseded_writes();
   // end_inner_command() ends the transaction if this has used up the budget.

@@ -13,6 +13,7 @@
 #include "server/commands/scripting/script_time_limit.h"
 #include "server/coordination/transactions/guess_budget.h"
 #include "server/coordination/transactions/staged_effects.h"
+#include "server/coordination/transactions/streamed_copies.h"
 #include "server/coordination/transactions/transaction_read_cache.h"
 #include "server/replica/evaluation/background_writes.h"
 #include "server/replica/evaluation/replica_options.h"
@@ -111,7 +112,8 @@ class TransactionEvaluator final : private RowView, private RemoteKeys {
   Result run_and_distribute_effects();
   Result run_commands();
   void store_refusal_under_token(size_t command);
-  void split_effects_by_range();
+  bool split_effects_by_range();
+  bool run_again_if_streamed(std::string_view rows);
   bool must_run_again() const { return rows_.misses() > 0 || outdated_; }
   WorkBudget make_work_budget() const;
   void suspend_coroutine(Result reason);
@@ -148,6 +150,7 @@ class TransactionEvaluator final : private RowView, private RemoteKeys {
   uint64_t random() override { return random_->next(); }
   bool use_key(std::string_view key) override;
   void await_used_keys() override;
+  bool try_to_stream(std::span<const RowCopy> copies) override;
   bool script_may_go_on() override;
   uint64_t script_time_us() override;
 
@@ -165,12 +168,13 @@ class TransactionEvaluator final : private RowView, private RemoteKeys {
   std::atomic<uint64_t> passed_us_ = 0;
   bool fits_loop_ = true;
   GuessBudget guessing_;
+  StreamedCopies streamed_;
   // This member and all below it belong to the current run.
   std::unique_ptr<Coroutine> coroutine_;
   Result result_ = Result::kDone;  // The result of the run, or the reason why it has paused.
   Time given_;                     // The time that the last call of start_or_resume_run() was given.
   uint64_t checks_ = 0;            // The calls of script_may_go_on() since the last pause.
-  bool outdated_ = false;          // The run has read a key for which its time is too early.
+  bool outdated_ = false;  // The run has read a key for which its time is too early, or has streamed the wrong copies.
   bool read_time_ = false;
   Duration cpu_end_ = 0;  // Several commands leave the loop when its thread has used this much CPU time.
   bool is_too_long_together_ = false;

@@ -148,7 +148,10 @@ void TransactionReadCache::mark_key_for_fetch(Key& key) {
 }
 
 void TransactionReadCache::reset_read_and_expiry_tracking() {
-  for (auto& [prefix, key] : keys_) key.seen_bytes = 0;
+  for (auto& [prefix, key] : keys_) {
+    key.seen_bytes = 0;
+    key.has_written_rows = false;
+  }
   new_due_ms_.clear();
 }
 
@@ -294,6 +297,8 @@ void TransactionReadCache::store_fetched_page(const storage::RowPage& asked, Row
   uint64_t bytes = 0;
   for (const auto& [row_key, value] : page.rows) bytes += row_key.size() + value.size();
   bytes_ += bytes;
+  key.fetched.bytes += bytes;
+  key.fetched.count += page.rows.size();
   auto wanted = key.wanted_pages.extract(encode_row_page_request(asked));
   if (!wanted) {
     key.all_bytes += bytes;

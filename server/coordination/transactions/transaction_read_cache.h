@@ -48,7 +48,9 @@ class TransactionReadCache {
     // The rows of the key that were read ahead, from its first row on. Reads use them only once they are complete.
     RowAnswer::Page all = {};
     uint64_t all_bytes = 0;
-    uint64_t seen_bytes = 0;  // About how many bytes of the key the current evaluation has looked at.
+    uint64_t seen_bytes = 0;        // About how many bytes of the key the current evaluation has looked at.
+    RowView::Effects fetched = {};  // The sum of all pages that have come.
+    bool has_written_rows = false;  // The current evaluation has written rows of the key besides its meta row.
 
     bool listed = false;  // The key is in missed_, the list of keys for which rows have to be fetched.
     std::set<std::string> wanted_rows = {};

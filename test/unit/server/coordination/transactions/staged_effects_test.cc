@@ -70,5 +70,44 @@ TEST_CASE_METHOD(SetAboveEntry,
   CHECK(std::ranges::count(ask(reader, {"SMEMBERS", "b"}), '$') == (loses_origin ? 1001 : 3001));
 }
 
+TEST_CASE_METHOD(SetAboveEntry, "later commands of a transaction see the elements of a large key that it has renamed") {
+  Session& session = client(*nodes[0]);
+  const auto exec = [&](Commands commands) {
+    commands.insert(commands.begin(), {"MULTI"});
+    commands.push_back({"EXEC"});
+    return last_reply(session, commands);
+  };
+  CHECK(exec({{"RENAME", "a", "b"}, {"EXPIRE", "b", "1000"}, {"SCARD", "b"}}) == "*3\r\n+OK\r\n:1\r\n:3001\r\n");
+  CHECK(exec({{"RENAME", "b", "a"}, {"SADD", "a", "text", "new"}}) == "*2\r\n+OK\r\n:1\r\n");
+  CHECK(exec({{"SREM", "a", "new"}, {"RENAME", "a", "b"}}) == "*2\r\n:1\r\n+OK\r\n");
+  CHECK(exec({{"RENAME", "b", "a"}, {"RENAME", "a", "b"}}) == "*2\r\n+OK\r\n+OK\r\n");
+  CHECK(exec({{"COPY", "b", "a"}, {"DEL", "a"}}) == "*2\r\n:1\r\n:1\r\n");
+  CHECK(std::ranges::count(ask(session, {"SMEMBERS", "b"}), '$') == 3001);
+  audited_rows();
+}
+
+TEST_CASE("RENAME brings a key into another range that does not fit into the coordinator's memory") {
+  test::TestCluster c({.nodes = 1}, [](size_t /*node*/, NodeOptions& options) {
+    options.replication_factor = 1;
+    options.ranges = 4;
+    options.memory_budget_bytes = uint64_t{128} << 20;
+  });
+  Session& session = c.client(*c.nodes[0]);
+  const size_t value_bytes = GENERATE(size_t{4000}, size_t{400'000});  // The long values are stored in chunks.
+  const size_t fields = (size_t{60} << 20) / value_bytes;
+  const auto value = [&](size_t field) { return std::string(value_bytes, static_cast<char>('a' + field % 26)); };
+  for (size_t field = 0; field < fields;) {
+    test::TestCluster::Words command{"HSET", "a"};
+    for (const size_t end = std::min(fields, field + 400'000 / value_bytes); field < end; ++field)
+      command.insert(command.end(), {std::to_string(field), value(field)});
+    REQUIRE_THAT(c.ask(session, command), Catch::StartsWith(":"));
+  }
+  CHECK(c.ask(session, {"RENAME", "a", "b"}) == "+OK\r\n");
+  CHECK(c.ask(session, {"EVAL", "return redis.call('RENAME', 'b', 'a')", "0"}) == "+OK\r\n");
+  CHECK(c.ask(session, {"HLEN", "a"}) == ":" + std::to_string(fields) + "\r\n");
+  for (size_t field = 0; field < fields; field += fields / 50)
+    CHECK(c.last_reply(session, {{"HGET", "a", std::to_string(field)}}).contains(value(field)));
+}
+
 }  // namespace
 }  // namespace cairn::server
