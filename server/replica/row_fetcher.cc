@@ -42,7 +42,7 @@ void RowFetcher::read_ahead(const CommandCall& call) {
   sharding::append_meta_key(row_key, call.place.keyspace, call.place.slot, call.argv[1]);
   if (replica_.tablet.get(row_key).state != storage::Lookup::State::kNeedsDisk) return;
   ++row_fetches_;
-  replica_.tablet.fetch({{std::move(row_key)}, {}, nullptr},
+  replica_.tablet.fetch({.rows = {std::move(row_key)}, .prefixes = {}, .visit = nullptr, .is_read_ahead = true},
                         life_.guard([this](const Result<storage::FetchResult>& /*result*/) { --row_fetches_; }));
 }
 

@@ -19,6 +19,9 @@ struct FetchRequest {
   // If set: visits every live row of the tablet in key order (counts, scans); return false to stop. Runs on a
   // background thread in slices; it must not touch anything the loop owns.
   std::move_only_function<bool(std::string_view key, std::string_view value)> visit;
+  // The rows are about to be looked up, so their blocks enter even a full cache, which otherwise waits for a second
+  // read.
+  bool is_read_ahead = false;
 };
 struct FetchResult {
   std::vector<std::optional<std::string>> rows;  // One value for each of FetchRequest::rows.

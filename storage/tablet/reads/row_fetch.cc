@@ -158,7 +158,9 @@ void RowFetch::take(const Place& place, Result<std::shared_ptr<const Block>> blo
   held.block = std::move(*block);
   if (held.life == tablet->life()) {
     BlockCache& cache = tablet->store().cache();
-    if (stored) {
+    if (request_.is_read_ahead) {
+      cache.insert(place.first->cached(), place.second, held.block, BlockUse::kPoint);
+    } else if (stored) {
       cache.offer(place.first->cached(), place.second, held.block, *stored);
     } else {
       cache.offer(place.first->cached(), place.second, held.block);

@@ -53,6 +53,16 @@ TEST_CASE_METHOD(ColdRange, "with read-ahead, commands on cold keys are evaluate
   CHECK(metrics().row_fetches.get() - fetches <= slack);
 }
 
+TEST_CASE_METHOD(ColdRange, "the leader reads the blocks of a forwarded pipeline ahead, also if its cache is full") {
+  Commands gets;
+  for (int key = 0; key < 200; ++key) gets.push_back({"GET", name(key)});
+  REQUIRE(last_reply(session, gets) == test::bulk(value(199)));
+  const uint64_t fetches = metrics().row_fetches.get();
+  CHECK(last_reply(client(follower()), {{"GET", name(500)}, {"GET", name(600)}, {"GET", name(700)}}) ==
+        test::bulk(value(700)));
+  CHECK(metrics().row_fetches.get() - fetches == 1);
+}
+
 TEST_CASE_METHOD(ColdRange, "a block that was read ahead hides no newer write") {
   h.background_hangs = true;
   send(session, {{"GET", name(1)}, {"APPEND", name(2), "!"}, {"GET", name(2)}, {"GET", name(3)}});
