@@ -8,6 +8,9 @@ namespace cairn::consensus {
 // A follower counts only if it acknowledged an append of this leader's term, in the life and under the
 // support epoch that the link confirms now: any other acknowledgement promised nothing that still binds it.
 Instant LeaderLog::lease_end_now(const Leader& lead) const {
+  // Each read of a single node asks this.
+  const Configuration& members = deciders();
+  if (members.voters.size() == 1 && !members.joint() && members.voters.front().node == self_) return kNever;
   const auto bound = [&](NodeId node) -> Instant {
     for (const Progress& peer : lead.peers) {
       if (peer.member.node != node) continue;
@@ -20,7 +23,7 @@ Instant LeaderLog::lease_end_now(const Leader& lead) const {
     }
     return 0;
   };
-  return lease_end(deciders(), self_, bound, accepting_);
+  return lease_end(members, self_, bound, accepting_);
 }
 
 bool LeaderLog::may_serve(Instant now) const {
