@@ -86,7 +86,9 @@ Error unknown_cli_option_error(const CliTable& table, const CliCommand& command,
     return {ErrorCode::kInvalidArgument,
             fmt::format("`{}` cannot change {}: that stays as it was created; the fixed ones are {}{}",
                         command_with_program_name(command.name), name, fmt::join(command.fixed, ", "),
-                        name == "--sharding" || name == "--consensus" ? ". Use `cairnd keyspace convert`" : "")};
+                        name == "--sharding" || name == "--consensus" ? ". Use `cairnd keyspace convert`"
+                        : name == "--number"                          ? ". Use `cairnd keyspace renumber`"
+                                                                      : "")};
   }
   std::string text = fmt::format("`{}` has no option {}; ", command_with_program_name(command.name), name);
   if (const size_t space = command.name.rfind(' '); space != std::string_view::npos) {

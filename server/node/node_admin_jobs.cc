@@ -12,6 +12,7 @@
 #include "server/cluster/planner/jobs.h"
 #include "server/cluster/planner/leader_zones.h"
 #include "server/cluster/planner/level_upgrade.h"
+#include "server/cluster/status/prefix_rule_warnings.h"
 #include "server/cluster/status/write_blocks.h"
 #include "server/coordination/cache/size_limits.h"
 #include "server/node/node.h"
@@ -182,6 +183,7 @@ Advice NodeAdmin::advice() const {
   for (WriteBlock& block : write_blocks()) {
     if (block.reason != WriteBlock::Reason::kRanges) advice.warnings.push_back(std::move(block.message));
   }
+  std::ranges::move(prefix_rule_warnings(directory()), std::back_inserter(advice.warnings));
   if (!facts.ranges.empty()) add_primary_zone_advice(planned, facts.ranges.front().voters, advice);
   std::ranges::move(unmet_leader_zone_messages(planned), std::back_inserter(advice.notes));
   std::ranges::move(gathered_leader_messages(planned), std::back_inserter(advice.notes));

@@ -60,7 +60,7 @@ const FIELDS = [
     write: JSON.parse,
     applies: (k) => !convergent(k) && k.prefixes !== "" && !controlOf({ name: "prefixes" }).disabled,
   },
-  { name: "number", label: "Number for SELECT", fixed: true, most: 65535, usual: "the next one" },
+  { name: "number", label: "Number for SELECT", fixed: true, most: 65535, usual: "the next one from 16 up" },
   { name: "replication_factor", label: "Replicas", most: 7, usual: "as the cluster, or as the moved keys" },
   {
     name: "durability",

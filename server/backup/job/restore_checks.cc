@@ -69,9 +69,12 @@ class RestoreChecks : Restoration {
       return restore_rejected_error("the keyspace {} follows an import; `cairnd import --abort` ends that",
                                     name_of(saved));
     // Applications SELECT a keyspace by number, so the number must match. An unsharded `default` owns the low numbers
-    // as databases.
+    // as databases, and a keyspace of this cluster may have given up such a number since the backup.
     const uint32_t number = saved_.keyspace(saved).number;
-    if (is_whole_backup() && live_.keyspace(live).number != number && !(live_.whole() && number < kDatabases)) {
+    const bool is_same_cluster = saved_.cluster() && live_.cluster() && saved_.cluster()->uuid == live_.cluster()->uuid;
+    const bool is_given_up =
+        number < kDatabases && live_.keyspace(live).number >= kDatabases && (live_.whole() || is_same_cluster);
+    if (is_whole_backup() && live_.keyspace(live).number != number && !is_given_up) {
       return restore_rejected_error("the keyspace {} has the number {}, and in the backup {}. Create it with --number",
                                     name_of(saved), live_.keyspace(live).number, number);
     }

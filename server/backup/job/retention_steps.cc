@@ -31,16 +31,24 @@ Result<KeysByDatabase> fetch_key_counts(BackupTask& backup_task, const Cut& cut)
 }
 
 // The keys of a keyspace that a key move has filled since the previous backup count for the keyspace that they have
-// left.
+// left. Those of a renumbered keyspace count for its old number.
 Result<uint64_t> count_mass_deleted_keys_since(const BackupTask& backup_task, const Manifest& previous,
                                                const KeysByDatabase& keys) {
-  return backup_task.on_loop<uint64_t>([earlier = previous.key_counts_by_database(), earlier_ms = previous.cut.wall_ms,
-                                        keys](const NodeParts& node, auto done) {
+  std::map<KeyspaceId, uint64_t> old_numbers;
+  for (const CutPart& part : previous.cut.parts) old_numbers[part.range.keyspace_id] = part.range.number;
+  return backup_task.on_loop<uint64_t>([old_numbers, earlier = previous.key_counts_by_database(),
+                                        earlier_ms = previous.cut.wall_ms, keys](const NodeParts& node, auto done) {
     const Directory& directory = node.admin.directory();
     std::set<uint64_t> caches;
     KeysByDatabase later = keys;
     for (const auto& [id, record] : directory.keyspaces()) {
-      if (id != kCursorKeyspace && is_cache(record.limit)) caches.insert(record.number);
+      const auto old = old_numbers.find(id);
+      const uint64_t old_number = old != old_numbers.end() ? old->second : record.number;
+      if (id != kCursorKeyspace && is_cache(record.limit)) caches.insert(old_number);
+      if (old_number != record.number && keys.contains(record.number)) {
+        later[old_number] += keys.at(record.number);
+        continue;
+      }
       if (directory.key_moves().last_done_ms > earlier_ms && !record.rules.empty() &&
           !earlier.contains(record.number) && keys.contains(record.number))
         later[directory.keyspace(record.rules.front().from).number] += keys.at(record.number);

@@ -175,6 +175,38 @@ Result<void> send_keyspace_request_and_print(const OperatorCall& call, const std
 
 const CliArgument kMaxPauseOption{"--max-pause", "TIME", "give up a pause of commands after this, such as 500ms (2s)"};
 
+std::string consequences_view(const json& plan) {
+  std::string text;
+  for (const json& line : plan.at("consequences")) text += "  - " + terminal_text(line.get<std::string>()) + "\n";
+  return text;
+}
+
+// Shows what the request will change, asks for confirmation, and sends it. Returns null after a dry run.
+Result<json> explain_confirm_and_post(const OperatorCall& call, const std::string& path, const json& body) {
+  CAIRN_TRY(const json plan, call.client.call("POST", path + "?dry_run=true", body));
+  const auto effect = plan.at("effect").get<std::string>();
+  if (call.input.has("--dry-run")) {
+    call.print_response(
+        plan, [&](const json&) { return terminal_text("dry run: " + effect) + "\n" + consequences_view(plan); });
+    return json();
+  }
+  fmt::print(stderr, "{}\n{}", terminal_text(effect), consequences_view(plan));
+  CAIRN_TRY_VOID(call.confirm(effect));
+  return call.client.call("POST", path, body);
+}
+
+Result<void> run_explained_change(const OperatorCall& call, std::string_view suffix, const json& body) {
+  CAIRN_TRY(const json answer, explain_confirm_and_post(call, keyspace_api_path(call, suffix), body));
+  if (answer.is_null()) return {};
+  call.print_response(
+      answer, [](const json& done) { return terminal_text("done: " + done.at("effect").get<std::string>()) + "\n"; });
+  return {};
+}
+
+Result<void> renumber_a_keyspace(const OperatorCall& call) {
+  return run_explained_change(call, "/renumber", keyspace_request_from_options(call.input, true));
+}
+
 // Shows what the job will change, asks for confirmation, begins the job, and waits for its end.
 Result<void> run_key_move(const OperatorCall& call, const std::string& path, json body) {
   if (call.input.has("--max-pause")) {
@@ -183,20 +215,8 @@ Result<void> run_key_move(const OperatorCall& call, const std::string& path, jso
       return Error{ErrorCode::kInvalidArgument, "--max-pause takes a whole number and a unit, such as 500ms or 5s"};
     body["max_pause_ms"] = *ms;
   }
-  const bool is_dry_run = call.input.has("--dry-run");
-  const auto view = [is_dry_run](const json& plan) {
-    std::string text = terminal_text((is_dry_run ? "dry run: " : "") + plan.at("effect").get<std::string>()) + "\n";
-    for (const json& line : plan.at("consequences")) text += "  - " + terminal_text(line.get<std::string>()) + "\n";
-    return text;
-  };
-  CAIRN_TRY(const json plan, call.client.call("POST", path + "?dry_run=true", body));
-  if (is_dry_run) {
-    call.print_response(plan, view);
-    return {};
-  }
-  fmt::print(stderr, "{}", view(plan));
-  CAIRN_TRY_VOID(call.confirm(plan.at("effect").get<std::string>()));
-  CAIRN_TRY(const json begun, call.client.call("POST", path, body));
+  CAIRN_TRY(const json begun, explain_confirm_and_post(call, path, body));
+  if (begun.is_null()) return {};
   const auto id = begun.at("job").get<std::string>();
   if (call.input.has("--no-wait")) {
     call.print_response(begun, [&](const json&) { return fmt::format("the job {} has begun\n", id); });
@@ -379,6 +399,9 @@ void add_keyspace_commands(CliTable& table) {
                 set,
                 operator_command("keyspace convert", "change a keyspace's sharding or consensus while it is in use",
                                  conversion_arguments(name), convert_a_keyspace),
+                operator_command("keyspace renumber", "give a keyspace with a number from 1 to 15 one from 16 upward",
+                                 {name, {"--number", "N", "for SELECT (the next one)"}, kDryRunOption, kYesOption},
+                                 renumber_a_keyspace),
                 operator_command("keyspace delete", "delete a keyspace with all its keys",
                                  {name, kDryRunOption, kYesOption}, delete_a_keyspace),
                 operator_command("keyspace keys", "list keys of an ordered keyspace, or of one tag",

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <tuple>
 
+#include "server/cluster/backups/backup_catalog.h"
 #include "server/cluster/planner/feed_grants.h"
 #include "server/cluster/planner/index_grants.h"
 #include "server/cluster/planner/leader_zones.h"
@@ -18,6 +19,7 @@
 #include "server/commands/dump/load_marks.h"
 #include "server/commands/fence.h"
 #include "server/commands/import.h"
+#include "server/commands/rows/level_message.h"
 #include "sharding/crowding.h"
 #include "sharding/placement.h"
 #include "sharding/ring_order.h"
@@ -178,7 +180,45 @@ class KeyspaceGrant {
                             edits_.change.ranges.size(), facts_.bytes_of(id)));
   }
 
+  // The ranges learn the number through propagate_keyspace_rules_to_ranges().
+  Result<DirectoryChange> renumber() {
+    CAIRN_TRY_VOID(check_level("renumbering a keyspace"));
+    CAIRN_TRY(const KeyspaceId id, existing());
+    KeyspaceRecord record = directory_.keyspace(id);
+    if (record.number == 0) return keyspace_request_error("the keyspace {} holds no keys of clients", record.name);
+    if (record.number >= kDatabases) {
+      return keyspace_request_error("keyspace {} has the number {}, and only the numbers below {} can be given up",
+                                    record.name, record.number, kDatabases);
+    }
+    if (wanted_.number != 0 && wanted_.number < kDatabases)
+      return keyspace_request_error("the numbers below {} belong to applications", kDatabases);
+    CAIRN_TRY_VOID(check_no_job_uses_number(id));
+    CAIRN_TRY_VOID(choose_number(edits_.change.cluster.emplace(*directory_.cluster())));
+    const uint32_t old_number = std::exchange(record.number, wanted_.number);
+    edits_.change.keyspaces[id] = record;
+    // Connections resolve their SELECT again after a switch. Otherwise one that has selected the old number could
+    // still flush this keyspace.
+    KeyMoves moves = directory_.key_moves();
+    ++moves.switches;
+    edits_.change.key_moves = moves.encode();
+    return done(fmt::format("keyspace {} gets the number {} instead of {}", record.name, record.number, old_number));
+  }
+
  private:
+  Result<void> check_level(std::string_view feature) const {
+    if (directory_.level() >= kRuleUpkeepLevel) return {};
+    return keyspace_request_error("{}", level_too_low(feature, kRuleUpkeepLevel));
+  }
+
+  // Backups, restores and imports name keyspaces by their numbers, and a conversion has copied that of its source.
+  Result<void> check_no_job_uses_number(KeyspaceId id) const {
+    if (directory_.key_moves().running) return keyspace_request_error("{}", directory_.key_moves().running_job_text());
+    if (const std::optional<BackupJob> job = BackupCatalog::of(directory_).job)
+      return keyspace_request_error("the job {0} is running; wait for it with `cairnd job wait {0}`", job->id());
+    if (directory_.import_of(id) == 0) return {};
+    return keyspace_request_error("keyspace {} follows an import; wait for its end, or abort it", wanted_.name);
+  }
+
   DirectoryChange done(std::string event) {
     edits_.change.events.push_back(std::move(event));
     return std::move(edits_.change);
@@ -229,15 +269,16 @@ class KeyspaceGrant {
   }
 
   Result<void> choose_number(ClusterRecord& cluster) {
-    const uint32_t lowest = directory_.whole() ? kDatabases : 1;
     if (wanted_.number == 0) {
+      // Applications select the lower numbers without asking anybody, and would write to this keyspace or flush it.
+      constexpr uint32_t kLowest = kDatabases;
       // Once the highest number was given out, those of deleted keyspaces are used again.
-      wanted_.number = cluster.last_number < kKeyspaceNumberMax ? std::max(lowest, cluster.last_number + 1) : lowest;
+      wanted_.number = cluster.last_number < kKeyspaceNumberMax ? std::max(kLowest, cluster.last_number + 1) : kLowest;
       const auto number = [](const auto& keyspace) { return keyspace.second.number; };
       while (std::ranges::count(directory_.keyspaces(), wanted_.number, number) != 0) ++wanted_.number;
     }
-    if (wanted_.number < lowest)
-      return keyspace_request_error("the numbers below {} are the databases of default", lowest);
+    if (directory_.whole() && wanted_.number < kDatabases)
+      return keyspace_request_error("the numbers below {} are the databases of default", kDatabases);
     for (const auto& [id, record] : directory_.keyspaces()) {
       if (record.number != wanted_.number) continue;
       if (restore_ == 0) return keyspace_request_error("keyspace {} has the number {}", record.name, record.number);
@@ -409,6 +450,7 @@ Result<DirectoryChange> plan_keyspace_request(const Request& request, const Plan
   if (!wanted) return keyspace_request_error("the leader of the system range cannot read this keyspace");
   KeyspaceGrant grant(facts, std::move(*wanted), request.serial);
   if (request.kind == Request::Kind::kCreateKeyspace) return grant.create();
+  if (request.kind == Request::Kind::kRenumberKeyspace) return grant.renumber();
   return request.kind == Request::Kind::kChangeKeyspace ? grant.change() : grant.remove();
 }
 
@@ -476,7 +518,7 @@ void propagate_keyspace_rules_to_ranges(const Directory& directory, RangeChangeO
       directory.with_orders(), [&](RangeId id) { return directory.find_range(id)->order.fences; }));
   for (const auto& [id, row] : directory.ranges()) {
     const std::vector<std::string>& wanted = fences[row.keyspace_id];
-    const bool follows = row.fenced == wanted &&
+    const bool follows = row.fenced == wanted && row.number == directory.keyspace(row.keyspace_id).number &&
                          row.index_version == directory.indexes(row.keyspace_id).record.version &&
                          row.feed == directory.feed(row.keyspace_id);
     if (follows || directory.with_orders().contains(id)) continue;
@@ -489,7 +531,8 @@ bool are_rules_applied_to_all_ranges(const Directory& directory, KeyspaceId keys
   const std::vector<std::string> wanted = fenced_prefixes_of(directory, keyspace);
   return std::ranges::all_of(directory.range_map().spans(keyspace), [&](const auto& span) {
     const sharding::RangeDescriptor& row = *directory.find_range(span.range);
-    return row.fenced == wanted && row.feed == directory.feed(keyspace) && !row.order.fences;
+    return row.fenced == wanted && row.feed == directory.feed(keyspace) &&
+           row.number == directory.keyspace(keyspace).number && !row.order.fences;
   });
 }
 

@@ -48,10 +48,10 @@ void remove_keyspace_and_ranges(const Directory& directory, KeyspaceId keyspace,
 // The sorted key prefixes that the ranges of the keyspace have to refuse.
 std::vector<std::string> fenced_prefixes_of(const Directory& directory, KeyspaceId keyspace);
 // Plans an update of each range that does not yet refuse exactly the key prefixes which rules send to other keyspaces,
-// or whose indexes or feed differ from those of its keyspace.
+// or whose indexes, feed or number differ from those of its keyspace.
 void propagate_keyspace_rules_to_ranges(const Directory& directory, RangeChangeOrders& edits);
 // Whether all ranges of the keyspace refuse exactly those key prefixes that rules send to other keyspaces, and
-// have its feed.
+// have its feed and its number.
 bool are_rules_applied_to_all_ranges(const Directory& directory, KeyspaceId keyspace);
 // A prefix rule that waits for a search for existing keys, with the keyspace that has the rule.
 std::optional<std::pair<KeyspaceId, PrefixRule>> next_prefix_rule_to_check(const Directory& directory);

@@ -63,9 +63,11 @@ void RangeChangeOrders::order_keyspace_rules_update(const RangeDescriptor& row,
   next.index_version = indexes.record.version;
   next.indexes = indexes.catalog_bytes;
   next.feed = facts_.directory->feed(row.keyspace_id);
-  const std::string_view what = row.fenced != prefixes  ? "the prefix rules"
-                                : row.feed != next.feed ? "its feed"
-                                                        : "its indexes";
+  next.number = facts_.directory->keyspace(row.keyspace_id).number;
+  const std::string_view what = row.fenced != prefixes      ? "the prefix rules"
+                                : row.feed != next.feed     ? "its feed"
+                                : row.number != next.number ? "its number"
+                                                            : "its indexes";
   // Keep the mark of a recent operator decision, so that the planner does not undo that decision.
   const bool pinned =
       row.decision.by_operator && facts_.wall_ms < row.decision.time_ms + facts_.settings->settle_time / kMillisecond;

@@ -92,8 +92,8 @@ struct KeyMoves {
   uint64_t last_serial = 0;
   std::optional<KeyMove> running = {};
   std::vector<Ended> ended = {};  // The oldest comes first.
-  uint64_t switches = 0;          // How many jobs have switched.
-  uint64_t last_done_ms = 0;      // When the last of those has ended.
+  uint64_t switches = 0;          // How many jobs have switched, and how many keyspaces were renumbered.
+  uint64_t last_done_ms = 0;      // When the last job that switched has ended.
   // For each keyspace that was converted, the one that has its name and number now.
   std::map<KeyspaceId, KeyspaceId> successors = {};
 

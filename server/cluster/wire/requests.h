@@ -48,6 +48,8 @@ struct Request {
     kAdvanceKeyMove,  // `text` is a KeyMoveReport of `node`.
     kCancelKeyMove,
     kClientsPaused,  // `node` runs no command on the moving keys in the pause of the epoch `slot`.
+    // `text` is an encoded KeyspaceRecord. The keyspace with its name gets its number, or a free one if that is 0.
+    kRenumberKeyspace,
   };
   Kind kind = Kind::kCarriedOut;
   RangeId range = {};
@@ -59,7 +61,8 @@ struct Request {
 
   bool of_keyspace() const {
     return (kind >= Kind::kCreateKeyspace && kind <= Kind::kDeleteKeyspace) || kind == Kind::kLimitKeyspace ||
-           kind == Kind::kSetFeed || kind == Kind::kBeginKeyMove || kind == Kind::kCancelKeyMove;
+           kind == Kind::kSetFeed || kind == Kind::kBeginKeyMove || kind == Kind::kCancelKeyMove ||
+           kind >= Kind::kRenumberKeyspace;
   }
   bool names_index() const {
     return kind == Kind::kCreateIndex || kind == Kind::kDropIndex || kind == Kind::kChangeIndex;
@@ -83,7 +86,7 @@ struct Request {
       *number = in.varint();
     }
     if (!in.at_end()) r.text = in.bytes();
-    return in.ok() && r.kind <= Kind::kClientsPaused ? std::optional(r) : std::nullopt;
+    return in.ok() && r.kind <= Kind::kRenumberKeyspace ? std::optional(r) : std::nullopt;
   }
 };
 

@@ -25,6 +25,7 @@ inline constexpr uint32_t kMessageLossLevel = 34;
 inline constexpr uint32_t kPrimaryZoneLevel = 34;
 inline constexpr uint32_t kWholeScansLevel = 34;
 inline constexpr uint32_t kExactExportsLevel = 34;
+inline constexpr uint32_t kRuleUpkeepLevel = 34;
 inline constexpr uint32_t kOutgrownKeyspacesLevel = 34;
 
 inline constexpr uint32_t kBuildLevel = 34;  // This build knows all levels up to this one.

@@ -300,7 +300,9 @@ class ConsistentCutCoordinator::Attempt : public std::enable_shared_from_this<At
   }
 
   void finish() {
-    for (const CutPart& part : cut_.parts) {
+    for (CutPart& part : cut_.parts) {
+      // A range learns a new number later than the system range, and a restore needs them to agree.
+      part.range.number = directory_->keyspace(part.range.keyspace_id).number;
       if (!part.convergent()) continue;
       if (const Result<void> accepted = accept_copies(part); !accepted) return fail(accepted.error().message);
     }

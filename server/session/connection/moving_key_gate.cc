@@ -62,7 +62,15 @@ bool MovingKeyGate::has_unanswered(bool has_held) const {
 
 void MovingKeyGate::follow_switches(const std::function<void(const Invocation&)>& queue) {
   if (std::exchange(client_.known_switches, choices_.switches) == choices_.switches) return;
-  client_.selected.keyspace = choices_.successor_of(client_.selected.keyspace);
+  Selection& selected = client_.selected;
+  selected.keyspace = choices_.successor_of(selected.keyspace);
+  // If the keyspace was renumbered, the connection stays with its number.
+  for (const auto& [number, keyspace] : choices_.by_number) {
+    if (keyspace != selected.keyspace || number == selected.number) continue;
+    const auto heir = choices_.by_number.find(selected.number);
+    selected.keyspace = heir != choices_.by_number.end() ? heir->second : placeholder_keyspace(selected.number);
+    break;
+  }
   Transaction& transaction = client_.transaction;
   if (transaction.failed() || (!transaction.open() && transaction.watched().empty())) return;
   const Transaction before = std::exchange(transaction, {});

@@ -7,15 +7,14 @@
 
 #include "base/units.h"
 #include "server/admin/local_jobs.h"
+#include "server/admin/routes/keyspaces/user_names.h"
 #include "server/cluster/backups/backup_catalog.h"
 #include "server/cluster/planner/grants.h"
 #include "server/cluster/planner/planner_facts.h"
 #include "server/cluster/state/key_move.h"
 #include "server/cluster/zones/two_zones.h"
-#include "server/commands/acl/user_table.h"
 #include "server/node/node_admin.h"
 #include "server/resp/messages.h"
-#include "server/session/users/users.h"
 
 namespace cairn::server {
 namespace {
@@ -81,20 +80,10 @@ class KeyMoveConsequences {
   }
 
   void add_users_who_lose_keys() {
-    constexpr size_t kNamesMax = 10;
-    const auto loses_keys = [this](const acl::Selector& selector) {
-      return selector.allows_database(source_.number) && !selector.allows_database(target_.number);
-    };
-    std::vector<std::string> names;
-    for (const auto& [name, user] : node_.users().table()->users()) {
-      if (std::ranges::any_of(user->selectors, loses_keys)) names.push_back(sharding::quoted(name));
-    }
+    const std::string names = names_of_users_with_only(node_, source_.number, target_.number);
     if (names.empty()) return;
-    const size_t more = names.size() - std::min(names.size(), kNamesMax);
-    names.resize(names.size() - more);
-    lines_.push_back(fmt::format("These users will lose the keys, unless you add {} to their db= rules first: {}{}.",
-                                 target_.number, fmt::join(names, ", "),
-                                 more != 0 ? fmt::format(" and {} more", more) : ""));
+    lines_.push_back(fmt::format("These users will lose the keys, unless you add {} to their db= rules first: {}.",
+                                 target_.number, names));
   }
 
   void add_weaker_guarantees() {

@@ -13,6 +13,7 @@
 #include "server/admin/routes/keyspaces/feed_choice.h"
 #include "server/admin/routes/keyspaces/key_move_calls.h"
 #include "server/admin/routes/keyspaces/keyspace_mistakes.h"
+#include "server/admin/routes/keyspaces/routes_rule_upkeep.h"
 #include "server/backup/job/backup_service.h"
 #include "server/cluster/backups/backup_catalog.h"
 #include "server/cluster/planner/feed_grants.h"
@@ -630,6 +631,7 @@ void add_keyspace_routes(RouteTable& table, const AdminSources& sources) {
                    .run = [&s](const CallPointer& call, const AdminDone& done) {
                      convert_keyspace(s, *call->text("name"), call->body, is_dry_run(*call), done);
                    }});
+  add_rule_upkeep_routes(table, sources);
   table.push_back(
       {.method = "DELETE",
        .path = "/v1/keyspaces/{name}",

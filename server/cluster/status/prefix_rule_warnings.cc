@@ -1,0 +1,28 @@
+#include "server/cluster/status/prefix_rule_warnings.h"
+
+#include <fmt/format.h>
+
+#include "server/cluster/state/directory.h"
+#include "server/commands/databases.h"
+
+namespace cairn::server {
+
+std::vector<HealthMessage> prefix_rule_warnings(const Directory& directory) {
+  std::vector<HealthMessage> warnings;
+  // Below this level the remedies are refused, and a rolling upgrade may be waiting for a status without warnings.
+  if (directory.level() < kRuleUpkeepLevel) return warnings;
+  for (const auto& [id, record] : directory.keyspaces()) {
+    if (record.rules.empty()) continue;
+    if (record.number < kDatabases) {
+      warnings.push_back(
+          {"prefix_keyspace_number", false,
+           fmt::format("keyspace {} has the keys with the prefix {}, and is also database {}, which another "
+                       "application may select, fill or flush",
+                       record.name, sharding::quoted(record.rules.front().prefix), record.number),
+           fmt::format("`cairnd keyspace renumber {}` gives it a number from {} upward.", record.name, kDatabases)});
+    }
+  }
+  return warnings;
+}
+
+}  // namespace cairn::server
