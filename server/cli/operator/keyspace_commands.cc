@@ -101,6 +101,14 @@ json keyspace_request_from_options(const CliInput& input, bool for_creation) {
   return body;
 }
 
+// The word resets other settings. Taken as a prefix, it would divert keys that nobody has meant.
+Result<void> check_no_prefix_is_default(const json& body) {
+  if (std::ranges::count(body.value("prefixes", json::array()), "default") == 0) return {};
+  return Error{ErrorCode::kInvalidArgument,
+               "--prefix only adds a rule, and `default` does not clear it. For keys that start with that word, name a "
+               "longer prefix, such as default:"};
+}
+
 std::string keyspace_api_path(const OperatorCall& call, std::string_view suffix = {}) {
   return "/v1/keyspaces/" + url_text(call.input.text("name")) + std::string(suffix);
 }
@@ -245,6 +253,7 @@ std::vector<CliArgument> conversion_arguments(const CliArgument& name) {
 
 Result<void> create_a_keyspace(const OperatorCall& call) {
   json body = keyspace_request_from_options(call.input, true);
+  CAIRN_TRY_VOID(check_no_prefix_is_default(body));
   body["name"] = call.input.text("name");
   if (call.input.has("--move-keys")) {
     body["move_keys"] = true;
@@ -263,6 +272,7 @@ Result<void> confirm_if_change_loses_data(const OperatorCall& call, const json& 
 
 Result<void> change_a_keyspace(const OperatorCall& call) {
   json body = keyspace_request_from_options(call.input, false);
+  CAIRN_TRY_VOID(check_no_prefix_is_default(body));
   if (call.input.has("--feed") && call.input.text("--feed") == "off") {
     if (body.at("feed").size() > 1)
       return Error{ErrorCode::kInvalidArgument, "--feed off cannot be combined with other feed options"};

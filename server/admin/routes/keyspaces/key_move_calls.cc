@@ -36,8 +36,10 @@ class KeyMoveConsequences {
     } else {
       add_effects_of_new_rule();
       add_users_who_lose_keys();
+      add_division_of_limit();
       add_weaker_guarantees();
     }
+    add_loss_of_order();
     add_weaker_placement();
     lines_.push_back(fmt::format(
         "Commands on the keys pause at the switch, which is given up after {} ms. An EXEC returns nil if it "
@@ -73,6 +75,9 @@ class KeyMoveConsequences {
     lines_.emplace_back(is_compound(move_.source) == is_compound(move_.target)
                             ? "A SCAN that is under way at the switch may return keys twice."
                             : "A SCAN that is under way at the switch may miss keys with a hash tag.");
+  }
+
+  void add_loss_of_order() {
     const auto has_order = [](Sharding kind) { return kind == Sharding::kRange || kind == Sharding::kCompound; };
     if (has_order(source_.sharding) && source_.sharding != target_.sharding && target_.sharding != Sharding::kRange)
       lines_.emplace_back(has_order(target_.sharding) ? "CAIRN.RANGE will work only within one hash tag."
@@ -84,6 +89,16 @@ class KeyMoveConsequences {
     if (names.empty()) return;
     lines_.push_back(fmt::format("These users will lose the keys, unless you add {} to their db= rules first: {}.",
                                  target_.number, names));
+  }
+
+  void add_division_of_limit() {
+    const uint64_t before = source_.limit.max_bytes, own = target_.limit.max_bytes;
+    if (before == 0) return;
+    if (own == 0) return lines_.push_back("The keys will have no size limit, so none of them is evicted.");
+    lines_.push_back(
+        fmt::format("Keyspace {0} keeps its limit of {1}, so both together may take {2}. Lower it after the job with "
+                    "`cairnd keyspace set {0} --max-bytes`.",
+                    source_name_, size_text(before), size_text(before + own)));
   }
 
   void add_weaker_guarantees() {

@@ -16,6 +16,7 @@
 #include "server/admin/routes/keyspaces/routes_rule_upkeep.h"
 #include "server/backup/job/backup_service.h"
 #include "server/cluster/backups/backup_catalog.h"
+#include "server/cluster/backups/restore_conflicts.h"
 #include "server/cluster/planner/feed_grants.h"
 #include "server/cluster/planner/planner_facts.h"
 #include "server/cluster/state/key_move.h"
@@ -358,9 +359,50 @@ void convert_keyspace(const AdminSources& s, const std::string& name, const json
   begin_key_move(s, wanted, true, body, dry_run, done);
 }
 
+// The keyspace from which a new one is to take its keys. None: no keys move, or the planner refuses the move.
+std::optional<KeyspaceId> source_of_moving_keys(const Directory& directory, const json& body) {
+  KeyspaceRecord named;
+  apply_keyspace_settings_json(body, named);
+  if (!body.value("move_keys", false) || named.rules.empty() || is_convergent(named.replication.protocol))
+    return std::nullopt;
+  const KeyspaceId source = keyspace_of_prefix(directory, named.rules.front().prefix);
+  return consensus::is_convergent(source) ? std::nullopt : std::optional(source);
+}
+
+// Moved keys keep the settings that the request does not name. Otherwise a cache would begin to fill the disks, or
+// writes would become less durable. A setting is left out if the request names one with which it may conflict. The
+// planner adds the replication factor and the leader zones.
+KeyspaceRecord settings_that_move_with_keys(const KeyspaceRecord& source, const json& body) {
+  KeyspaceRecord kept{.strategy = source.strategy, .compression = source.compression};
+  kept.window_ms = source.window_ms;
+  kept.retention_ms = source.retention_ms;
+  if (!body.contains("retention")) kept.limit.policy = source.limit.policy;
+  if (!body.contains("durability")) kept.replication.gate = source.replication.gate;
+  kept.replication.protocol = source.replication.protocol;
+  if (!body.contains("consensus") && !body.contains("replication_factor"))
+    kept.replication.write_quorum = source.replication.write_quorum;
+  return kept;
+}
+
+// A copy of the limit would double the space that the cache may take, and only the operator knows how to divide it.
+AdminReply undivided_limit_reply(const Directory& directory, KeyspaceId source) {
+  const KeyspaceRecord& record = directory.keyspace(source);
+  return conflict_reply(
+      fmt::format("keyspace {} has a size limit of {}, so the moved keys need one too",
+                  is_default(source) ? "default" : record.name, size_text(record.limit.max_bytes)),
+      "max_bytes",
+      "Choose their share with --max-bytes. With `--max-bytes default`, or null in the API, they have no limit.");
+}
+
 void create_keyspace(const AdminSources& s, const json& body, bool dry_run, const AdminDone& done) {
   if (auto mistake = invalid_duration_reply(body)) return done(std::move(*mistake));
   KeyspaceRecord record;
+  if (const std::optional<KeyspaceId> source = source_of_moving_keys(s.node->directory(), body)) {
+    const KeyspaceRecord& present = s.node->directory().keyspace(*source);
+    if (present.limit.max_bytes != 0 && !body.contains("max_bytes"))
+      return done(undivided_limit_reply(s.node->directory(), *source));
+    record = settings_that_move_with_keys(present, body);
+  }
   record.name = body.at("name").get<std::string>();
   record.number = body.value("number", 0U);
   record.ranges = body.value("ranges", 0U);
