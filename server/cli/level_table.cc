@@ -35,7 +35,9 @@ constexpr auto kGatedFeatures = std::to_array<GatedFeature>({
     {kPrimaryZoneLevel, "keyspaces follow the cluster's [primary zone](../operating/two-data-centers.md)"},
     {kWholeScansLevel, "[SCAN](../using/clients.md#scan) misses no key when slots move or a keyspace is converted"},
     {kExactExportsLevel, "exports for Redis 8.8 and Valkey 9"},
-    {kRuleUpkeepLevel, "keyspaces can be [renumbered](../using/keyspaces.md#renumber-a-keyspace)"},
+    {kRuleUpkeepLevel,
+     "prefix rules can be [confirmed](../using/keyspaces.md#confirm-old-prefix-rules), and keyspaces "
+     "[renumbered](../using/keyspaces.md#renumber-a-keyspace)"},
     {kOutgrownKeyspacesLevel, "a small keyspace merges when a transaction is too large for several ranges"},
 });
 static_assert(std::ranges::is_sorted(kGatedFeatures, {}, &GatedFeature::level));

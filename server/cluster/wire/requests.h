@@ -50,6 +50,7 @@ struct Request {
     kClientsPaused,  // `node` runs no command on the moving keys in the pause of the epoch `slot`.
     // `text` is an encoded KeyspaceRecord. The keyspace with its name gets its number, or a free one if that is 0.
     kRenumberKeyspace,
+    kConfirmPrefixes,  // The same `text` names the keyspace whose rules the operator confirms.
   };
   Kind kind = Kind::kCarriedOut;
   RangeId range = {};
@@ -86,7 +87,7 @@ struct Request {
       *number = in.varint();
     }
     if (!in.at_end()) r.text = in.bytes();
-    return in.ok() && r.kind <= Kind::kRenumberKeyspace ? std::optional(r) : std::nullopt;
+    return in.ok() && r.kind <= Kind::kConfirmPrefixes ? std::optional(r) : std::nullopt;
   }
 };
 

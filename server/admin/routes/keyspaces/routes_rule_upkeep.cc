@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include <set>
+
 #include "server/admin/replica_calls.h"
 #include "server/admin/routes/keyspaces/user_names.h"
 #include "server/cluster/planner/grants.h"
@@ -29,6 +31,27 @@ std::vector<std::string> consequences_of_renumbering(const NodeAdmin& node, cons
         fmt::format("These users will lose {} from their db= rules, and need {} to select the keyspace: {}.",
                     before.number, after.number, names));
   }
+  return lines;
+}
+
+std::vector<std::string> consequences_of_confirming(const NodeAdmin& node, const KeyspaceRecord& before,
+                                                    const KeyspaceRecord& /*after*/) {
+  std::vector<std::string> lines;
+  for (const PrefixRule& rule : before.rules) {
+    if (rule.is_confirmed) continue;
+    const uint32_t source = node.directory().keyspace(rule.from).number;
+    const std::string prefix = sharding::quoted(rule.prefix);
+    lines.push_back(fmt::format("FLUSHDB in database {} will also delete the keys with the prefix {}{}.", source,
+                                prefix, source != 0 ? ", and so will FLUSHDB in database 0" : ""));
+    for (const uint32_t database : std::set<uint32_t>{0, source}) {
+      const std::string names = names_of_users_with_only(node, database, before.number);
+      if (names.empty()) continue;
+      lines.push_back(fmt::format(
+          "These users of database {} will reach the keys with the prefix {}, as far as their key patterns allow: {}.",
+          database, prefix, names));
+    }
+  }
+  if (lines.empty()) lines.emplace_back("Nothing changes, because all its rules are confirmed already.");
   return lines;
 }
 
@@ -70,6 +93,20 @@ void add_rule_upkeep_routes(RouteTable& table, const AdminSources& sources) {
                      change_with_consequences(sources, Request::Kind::kRenumberKeyspace, wanted,
                                               consequences_of_renumbering, is_dry_run(*call), done);
                    }});
+  table.push_back(
+      {.method = "POST",
+       .path = "/v1/keyspaces/{name}/confirm-prefixes",
+       .id = "confirmPrefixes",
+       .summary = "Lets FLUSHDB and the users of database 0 reach the keys of prefix rules from before level 34",
+       .access = Access::kAdmin,
+       .parameters = {name, dry_run_parameter()},
+       .body = {},
+       .answers = answers,
+       .run = [&sources](const CallPointer& call, const AdminDone& done) {
+         change_with_consequences(sources, Request::Kind::kConfirmPrefixes,
+                                  {.strategy = {}, .name = *call->text("name")}, consequences_of_confirming,
+                                  is_dry_run(*call), done);
+       }});
 }
 
 }  // namespace cairn::server
