@@ -47,7 +47,18 @@ bool KeyCopy::has_caught_up() const {
   return std::ranges::all_of(parts_, [this](const Part& part) { return part.round == round_; });
 }
 
-std::vector<KeyMove::Part> KeyCopy::parts() const { return {parts_.begin(), parts_.end()}; }
+// The system range stores these every second, and a cursor has the whole name of a key. The beginning of a cursor sorts
+// before it, so a later epoch only copies some rows again.
+std::vector<KeyMove::Part> KeyCopy::parts() const {
+  constexpr size_t kStoredCursorBytesMax = 1024;
+  std::vector<KeyMove::Part> stored;
+  stored.reserve(parts_.size());
+  for (const Part& part : parts_) {
+    stored.push_back({part.range, part.generation, part.position, part.cursor.substr(0, kStoredCursorBytesMax),
+                      part.is_copied, part.fenced_serial});
+  }
+  return stored;
+}
 
 uint64_t KeyCopy::percent_of_rows() const {
   uint64_t sum = 0;
@@ -66,25 +77,39 @@ std::string KeyCopy::waits_for() const {
                                  : fmt::format("range {} cannot be copied: {}", failing->range.value, failing->error);
 }
 
-// Changes come before rows, because the source keeps only a limited amount of them.
+// The ranges that copy rows go first. With many distant ranges, reading the changes of all takes longer than their
+// period, and would otherwise leave no turn for the rows.
 void KeyCopy::advance() {
   if (stop_ || mode_ == Mode::kHold) return;
-  const Instant now = loop_.now();
-  size_t rows_end = 0;
-  for (size_t copying = 0; rows_end < parts_.size() && copying < kRangesCopyingRowsMax; ++rows_end)
-    copying += parts_[rows_end].is_copied ? 0 : 1;
   Instant next = kNever;
-  for (size_t left = parts_.size(); left > 0 && steps_ < kCopyStepsMax; --left) {
-    const size_t at = std::exchange(next_part_, (next_part_ + 1) % parts_.size());
-    Part& part = parts_[at];
-    if (part.is_busy || (mode_ != Mode::kFollow && part.round == round_)) continue;
-    const bool has_rows = !part.is_copied && at < rows_end;
-    const Instant due = std::max(part.retry_at, has_rows ? 0 : part.changes_due_at);
-    if (due <= now)
-      begin_step(part, part.changes_due_at <= now ? KeyMoveRead::Kind::kChanges : KeyMoveRead::Kind::kRows);
-    if (due > now) next = std::min(next, due);
+  size_t copying = 0;
+  for (Part& part : parts_) {
+    if (!part.is_copied && copying++ < kRangesCopyingRowsMax)
+      next = std::min(next, begin_step_if_due(part, true, false));
   }
-  if (next != kNever) advance_after(next - now);
+  // Clients may be waiting for a round, so its length must not grow with the number of ranges.
+  const bool may_probe = copying == 0 && parts_.size() > kCopyStepsMax;
+  for (size_t left = parts_.size(), at = next_part_; left > 0; --left, at = (at + 1) % parts_.size()) {
+    const size_t pages_before = steps_ - probes_;
+    next = std::min(next, begin_step_if_due(parts_[at], false, may_probe));
+    if (steps_ - probes_ != pages_before) next_part_ = (at + 1) % parts_.size();
+  }
+  if (next != kNever) advance_after(next - loop_.now());
+}
+
+// Returns when the step is due, or kNever if no timer has to wait for that. Within a range, changes come before rows,
+// because the source keeps only a limited amount of them.
+Instant KeyCopy::begin_step_if_due(Part& part, bool copies_rows, bool may_probe) {
+  if (part.is_busy || (mode_ != Mode::kFollow && part.round == round_)) return kNever;
+  const Instant now = loop_.now(), due = std::max(part.retry_at, copies_rows ? 0 : part.changes_due_at);
+  if (due > now) return due;
+  part.is_probing = may_probe && part.round != round_ && !part.has_backlog;
+  if (!part.is_probing && steps_ - probes_ >= kCopyStepsMax) return kNever;
+  const bool has_just_read_changes =
+      part.kind == KeyMoveRead::Kind::kChanges && !part.has_backlog && part.error.empty();
+  const bool reads_rows = copies_rows && (part.changes_due_at > now || has_just_read_changes);
+  begin_step(part, reads_rows ? KeyMoveRead::Kind::kRows : KeyMoveRead::Kind::kChanges);
+  return kNever;
 }
 
 void KeyCopy::advance_after(Duration delay) {
@@ -99,11 +124,16 @@ void KeyCopy::advance_after(Duration delay) {
 
 void KeyCopy::begin_step(Part& part, KeyMoveRead::Kind kind) {
   ++steps_;
+  probes_ += part.is_probing ? 1 : 0;
+  // All probes together take no more memory than the other steps.
+  const uint64_t page_bytes = node_.options.key_move_page_bytes;
+  const uint64_t probe_bytes = (page_bytes * kCopyStepsMax / parts_.size()) + 1;
   part.is_busy = true;
   part.kind = kind;
   ranges_.read(part.range,
                {.kind = kind,
                 .generation = part.generation,
+                .bytes_max = part.is_probing ? probe_bytes : page_bytes,
                 .position = part.position,
                 .last_index = mode_ == Mode::kUpToMarks ? part.mark : LogIndex(),
                 .rows_id = rows_id_,
@@ -138,6 +168,7 @@ void KeyCopy::write_reply(Part& part, uint64_t round, KeyMoveReply reply) {
 
 void KeyCopy::note_changes_copied(Part& part, uint64_t round, const KeyMoveReply& reply) {
   part.position = reply.position;
+  part.has_backlog = !reply.is_at_end;
   if (!reply.is_at_end || round != round_) return;
   const bool seeks_fence = mode_ == Mode::kUntilFenced;
   part.changes_due_at = loop_.now() + (seeks_fence ? kLookForFenceEvery : kReadChangesEvery);
@@ -149,6 +180,7 @@ void KeyCopy::note_changes_copied(Part& part, uint64_t round, const KeyMoveReply
 void KeyCopy::end_step(Part& part, std::string error) {
   const Instant now = loop_.now();
   --steps_;
+  probes_ -= part.is_probing ? 1 : 0;
   part.is_busy = false;
   if (part.error.empty()) part.failing_since = now;
   if (!error.empty()) {

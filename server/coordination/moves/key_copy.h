@@ -44,7 +44,8 @@ class KeyCopy : DataPlanePart {
  private:
   enum class Mode : uint8_t { kFollow, kHold, kUpToMarks, kUntilFenced };
   struct Part : KeyMove::Part {
-    bool is_busy = false;
+    bool is_busy = false, is_probing = false;  // A probe is a step that asks for few changes.
+    bool has_backlog = false;                  // The last step with changes has left some.
     Instant changes_due_at = 0, retry_at = 0;
     uint64_t round = 0;  // The part has caught up in this round.
     LogIndex mark = {};
@@ -53,6 +54,7 @@ class KeyCopy : DataPlanePart {
     Instant failing_since = 0;
   };
 
+  Instant begin_step_if_due(Part& part, bool copies_rows, bool may_probe);
   void begin_step(Part& part, KeyMoveRead::Kind kind);
   void write_reply(Part& part, uint64_t round, KeyMoveReply reply);
   void note_changes_copied(Part& part, uint64_t round, const KeyMoveReply& reply);
@@ -64,8 +66,8 @@ class KeyCopy : DataPlanePart {
   const std::function<void()> changed_;
   std::vector<Part> parts_;  // Their number never changes.
   Mode mode_ = Mode::kFollow;
-  size_t steps_ = 0;      // How many are under way.
-  size_t next_part_ = 0;  // The ranges take turns when more steps are due than may run at once.
+  size_t steps_ = 0, probes_ = 0;  // How many steps are under way, and how many of them are probes.
+  size_t next_part_ = 0;           // The ranges take turns when more steps are due than may run at once.
   uint64_t round_ = 1;
   Instant timer_at_ = kNever;
   std::optional<Stop> stop_;

@@ -63,7 +63,7 @@ void KeyMoveRanges::send_all(const CommandSpec& spec, KeyspaceId keyspace, const
 void KeyMoveRanges::read(RangeId range, KeyMoveRead request, ReadDone done) {
   request.move = serial_;
   request.prefixes = prefixes_;
-  request.bytes_max = node_.options.key_move_page_bytes;
+  if (request.bytes_max == 0) request.bytes_max = node_.options.key_move_page_bytes;
   request.needs_same_term = (request.kind == KeyMoveRead::Kind::kChanges || request.kind == KeyMoveRead::Kind::kRows) &&
                             node_.gate(source_).mode == Durability::kMemory;
   const std::string encoded = request.encode();

@@ -29,7 +29,8 @@ class KeyMoveRanges : public DataPlanePart {
 
   KeyMoveRanges(const DataPlanePart& part, RangeRouter& router, const KeyMove& move);
 
-  // Reads from a range of the source. The fields that are the same for the whole job are filled in here.
+  // Reads from a range of the source. The fields that are the same for the whole job are filled in here, and
+  // so is a `bytes_max` of 0.
   void read(RangeId range, KeyMoveRead request, ReadDone done);
   // Asks all ranges of the source for their status. The result is in the order of their keys.
   void survey_source(std::function<void(Result<std::vector<RangeStatus>>)> done);
