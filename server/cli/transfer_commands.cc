@@ -181,7 +181,7 @@ Result<transfer::ImportProgress> open_resumable_file_import(Transfer& job) {
   CAIRN_TRY(transfer::ImportProgress following,
             transfer::ImportProgress::resume_or_prepare_import(
                 job.target, fmt::format("file{:016x}", hash64(facts, job.plan.digest))));
-  for (const auto& [from, to] : job.plan.databases) CAIRN_TRY_VOID(following.check_keyspace_empty_and_unclaimed(to));
+  for (const auto& [from, to] : job.plan.databases) CAIRN_TRY_VOID(following.check_database_empty_and_unclaimed(to));
   return following;
 }
 

@@ -130,7 +130,7 @@ Result<void> Comparison::expect_left_out_keys_absent() {
   plan_.left_out_keys.for_each([&](uint64_t own, const std::string& key, const std::string& /*reason*/) {
     const auto database = plan_.databases.find(own);
     if (!done || database == plan_.databases.end()) return;
-    seen_.push_back(hash64(key, database->second));
+    seen_.push_back(hash64(key, plan_.rules.holder_of(database->second, key)));
     done = report_if_key_exists({database->second, key}, "left out, but the cluster has a key of that name");
   });
   return done;
@@ -185,7 +185,7 @@ Result<void> Comparison::take_key_piece(const Piece& piece) {
                                                                     [&](uint64_t ms) { return ms != 0 && ms <= now; }));
   if (subject_->elements == 0 && piece.value.type == ValueType::kHash) return {};  // A hash without fields is no key.
   if (first_to_count) {
-    seen_.push_back(hash64(key.name, subject_->key.database));
+    seen_.push_back(hash64(key.name, plan_.rules.holder_of(subject_->key.database, key.name)));
     send_and_compare_reply(Reply().status(to_string(piece.value.type)), "another type", {"TYPE", key.name});
     if (plan_.exact_expiries)
       send_and_compare_reply(Reply().number(key.expire_ms == 0 ? kNoExpiry : key.expire_ms), "another expiry",
@@ -449,7 +449,9 @@ Result<void> Comparison::report_extra_keys(uint64_t database, uint64_t named_by)
     if (page.empty()) return Error{ErrorCode::kUnsupported, "the cluster's answer to SCAN is malformed"};
     cursor = page[0];
     for (const std::string& key : std::span(page).subspan(1)) {
-      if (!std::ranges::binary_search(seen_, hash64(key, named_by))) report_difference(named_by, key, kStranger);
+      // Each key counts once, in the keyspace that stores it, and only if a compared database shows it.
+      if (plan_.rules.holder_of(named_by, key) != database) continue;
+      if (!std::ranges::binary_search(seen_, hash64(key, database))) report_difference(named_by, key, kStranger);
     }
   } while (cursor != "0");
   return {};

@@ -215,6 +215,11 @@ Result<void> ImportSurvey::check_command_and_extend_plan(const Command& command,
   for (const uint64_t database : {replay_action.database, replay_action.other.value_or(replay_action.database)}) {
     if (!plan_.databases.contains(database)) CAIRN_TRY_VOID(validate_and_map_database(database));
   }
+  if (replay_action.kind == ReplayAction::Kind::kApply && !choices_.only_compares) {
+    const Result<void> stays = plan_.rules.check_stays_in_one_keyspace(plan_.databases.at(replay_action.database),
+                                                                       *replay_action.spec, command.words);
+    if (!stays) return with_context(stays.error(), command.describe_with_location());
+  }
   if (plan_.emptied_document == EmptiedDocument::kUnknown && may_empty_document(command.words))
     warn("the source does not state its version, so JSON.DEL deletes a document with its last item, as in Redis 8");
   return is_rule(command) ? check_rule_keys_are_colocated(command) : Result<void>();
@@ -246,17 +251,15 @@ Result<void> ImportSurvey::take_definition(const Command& definition) {
 
 // Fetches the cluster's prefix rules. If the user may not list them, none are assumed.
 Result<void> ImportSurvey::fetch_prefix_rules() {
-  CAIRN_TRY(const std::string reply, target_.send_and_await_reply(0, {"CAIRN.IMPORT", "RULES"}));
-  const std::vector<std::string> words = flatten_reply(reply).value_or(std::vector<std::string>());
-  const auto number = [&](size_t at) { return std::strtoull(words[at].c_str(), nullptr, 10); };
-  for (size_t at = 0; at + 2 < words.size(); at += 3) rules_.push_back({words[at], number(at + 1), number(at + 2)});
+  Result<PrefixRules> rules = PrefixRules::fetch(target_);
+  if (!rules && rules.error().code != ErrorCode::kUnsupported) return rules.error();
+  if (rules) plan_.rules = std::move(*rules);
   return {};
 }
 
 Result<void> ImportSurvey::check_key_against_prefix_rules(const Key& key) {
-  const uint64_t named = rules_.empty() ? 0 : plan_.databases.at(key.database);
-  uint64_t holder = named;
-  for (const Rule& rule : rules_) holder = rule.from == holder && key.name.starts_with(rule.prefix) ? rule.to : holder;
+  const uint64_t named = plan_.databases.at(key.database), holder = plan_.rules.holder_of(named, key.name);
+  if (named != 0 && plan_.rules.holder_of(0, key.name) == named) ruled_directly_.insert(named);
   if (holder == named || diverted_.contains(holder)) return {};
   diverted_[holder] = key.describe_with_location();
   plan_.diverted.insert(holder);
@@ -290,10 +293,7 @@ Result<void> ImportSurvey::validate_and_map_database(uint64_t database) {
   if (*size == ":0\r\n" && !lends_prefixes) empty_.insert(database);
   plan_.databases[database] = number;
   if (facts_.whole.contains(facts_.keyspaces.contains(number) ? number : 0)) plan_.whole.insert(number);
-  for (const Rule& rule : rules_) {
-    if (rule.from == number || (plan_.ruled.contains(rule.from) && plan_.ruled[rule.from] == number))
-      plan_.ruled[rule.to] = number;
-  }
+  for (const uint64_t holder : plan_.rules.holders_behind(number)) plan_.ruled[holder] = number;
   return {};
 }
 
@@ -342,7 +342,8 @@ Result<Plan> ImportSurvey::validate_and_take_plan() {
   CAIRN_TRY_VOID(target_.wait_for_all_replies());
   for (const auto& [database, number] : plan_.databases) {
     plan_.ruled.erase(number);
-    if (!diverted_.contains(number)) continue;
+    // An export has the keys of a keyspace in two databases, but no name can be in both.
+    if (!diverted_.contains(number) || !ruled_directly_.contains(number)) continue;
     return unsupported_import_error(fmt::format(
         "a rule gives {} to keyspace {}, where database {} would go too. Name another one with --db {}=NAME",
         diverted_[number], number, database, database));

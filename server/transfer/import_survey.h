@@ -9,6 +9,7 @@
 #include "base/clock.h"
 #include "server/transfer/emptied_documents.h"
 #include "server/transfer/left_out.h"
+#include "server/transfer/prefix_rules.h"
 #include "server/transfer/replay_action.h"
 #include "server/transfer/target.h"
 
@@ -32,6 +33,7 @@ struct Plan {
   // Maps each database that the source uses to its database in the cluster. The numbers of the source are those before
   // its first SWAPDB.
   std::map<uint64_t, uint64_t> databases;
+  PrefixRules rules;
   // A prefix rule sends some keys of one database to another keyspace. This maps each such keyspace to the database of
   // the cluster through which the import reaches it.
   std::map<uint64_t, uint64_t> ruled;
@@ -137,13 +139,10 @@ class ImportSurvey final : public Sink {
   const Choices& choices_;
   const Clock& clock_;
   Plan plan_;
-  struct Rule {
-    std::string prefix;
-    uint64_t from = 0, to = 0;
-  };
-  std::vector<Rule> rules_;
   // Maps a keyspace to the first key that a prefix rule sends there, for use in an error.
   std::map<uint64_t, std::string> diverted_;
+  std::set<uint64_t>
+      ruled_directly_;  // The keyspaces that get a key with one of their prefixes from their own database.
   // Maps the present number of a database to the number that it had before the first SWAPDB.
   std::map<uint64_t, uint64_t> swapped_;
   // The databases of the source whose database in the cluster is empty, so that no key of them can exist there.

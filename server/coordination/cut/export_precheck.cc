@@ -25,9 +25,21 @@ std::string describe_valkey_libraries(const std::vector<std::string>& names) {
 }
 }  // namespace
 
-void ExportPrecheck::tally_key_page(const sharding::RangeDescriptor& range, const KeyPage& page) {
+std::vector<std::string> prefixes_exported_into_first_database(const Directory& directory, KeyspaceId keyspace) {
+  std::vector<std::string> prefixes;
+  // A node of 0.33 cannot make such pages.
+  if (directory.level() < kRuleUpkeepLevel) return prefixes;
+  for (const PrefixRule& rule : directory.keyspace(keyspace).rules) {
+    if (rule.active()) prefixes.push_back(rule.prefix);
+  }
+  return prefixes;
+}
+
+void ExportPrecheck::tally_key_page(const sharding::RangeDescriptor& range, const KeyPage& page, bool has_rules) {
   keys_ += page.keys;
-  if (page.keys > 0) highest_number_ = std::max<uint64_t>(highest_number_, range.number);
+  const bool needs_number =
+      has_rules ? std::ranges::count(page.odd, OddKind::kBesideRules, &KeyPage::Odd::kind) != 0 : page.keys > 0;
+  if (needs_number) highest_number_ = std::max<uint64_t>(highest_number_, range.number);
   for (const KeyPage::Odd& key : page.odd) {
     if (dialect_.cairn_types &&
         (key.kind == OddKind::kSeries || key.kind == OddKind::kBloomFilter || key.kind == OddKind::kDocument))
@@ -89,11 +101,14 @@ std::vector<std::string> ExportPrecheck::notes_for_loading_file(const Directory&
       lines.push_back(
           fmt::format("database {} is not a point-in-time snapshot, because keyspace {} has no single leader",
                       keyspace.number, keyspace.name));
+      for (const std::string& prefix : prefixes_exported_into_first_database(directory, id))
+        lines.push_back(fmt::format("nor are the keys of database 0 that begin with {}", sharding::quoted(prefix)));
     }
     for (const PrefixRule& rule : keyspace.rules) {
-      if (!rule.active()) continue;
-      lines.push_back(fmt::format("keys that begin with {} are in database {}, because Redis has no prefix rules",
-                                  sharding::quoted(rule.prefix), keyspace.number));
+      if (!rule.active() || directory.level() >= kRuleUpkeepLevel) continue;
+      lines.push_back(
+          fmt::format("keys that begin with {} are in database {}, and come into database 0 only from level {} on",
+                      sharding::quoted(rule.prefix), keyspace.number, kRuleUpkeepLevel));
     }
   }
   if (dialect_.documents && odd_.contains(OddKind::kDocument))

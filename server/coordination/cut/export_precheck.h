@@ -13,11 +13,15 @@ namespace rdb {
 struct Dialect;
 }
 
+// The prefixes of the keyspace's keys that an export writes into database 0, where applications use them.
+std::vector<std::string> prefixes_exported_into_first_database(const Directory& directory, KeyspaceId keyspace);
+
 class ExportPrecheck {
  public:
   explicit ExportPrecheck(const rdb::Dialect& dialect) : dialect_(dialect) {}
 
-  void tally_key_page(const sharding::RangeDescriptor& range, const KeyPage& page);
+  // `has_rules`: the page was requested with ExportPageRequest::ruled_prefixes.
+  void tally_key_page(const sharding::RangeDescriptor& range, const KeyPage& page, bool has_rules);
   // Decides which function libraries go into the file. Call it once, before the functions below that describe the file.
   void sort_libraries(const Directory& directory);
   uint64_t keys() const { return keys_; }

@@ -74,6 +74,17 @@ std::string& append_rdb_select_if_needed(KeyPage& page, std::optional<uint64_t>&
   return page.bytes;
 }
 
+uint64_t database_in_file(const ExportPageRequest& page_request, uint64_t own, std::string_view key) {
+  const auto begins_key = [key](const std::string& prefix) { return key.starts_with(prefix); };
+  return std::ranges::any_of(page_request.ruled_prefixes, begins_key) ? 0 : own;
+}
+
+void note_key_beside_rules(KeyPage& page, const ExportPageRequest& page_request, uint64_t database) {
+  if (!page_request.survey || page_request.ruled_prefixes.empty() || database == 0) return;
+  if (std::ranges::count(page.odd, KeyPage::Odd::Kind::kBesideRules, &KeyPage::Odd::kind) == 0)
+    page.odd.push_back({KeyPage::Odd::Kind::kBesideRules, database, {}});
+}
+
 // Encodes one page of keys. A page that was sent cannot be taken back. So if unreadable keys are to be skipped, a key
 // that spans several pages is read twice, first in a trial whose output is dropped.
 class PageReader {
@@ -188,8 +199,10 @@ class PageReader {
       if (complete) std::tie(inside_, trial_) = std::pair(rdb::DumpPlace(), Trial::kPassed);
       return false;
     }
+    const uint64_t database = database_in_file(page_request_, selected_database_number(ctx_), name);
     if (has_record && !record_.empty())
-      (begun ? page_.bytes : append_rdb_select_if_needed(page_, named_, selected_database_number(ctx_))) += record_;
+      (begun ? page_.bytes : append_rdb_select_if_needed(page_, named_, database)) += record_;
+    note_key_beside_rules(page_, page_request_, database);
     if (page_request_.counts) key_checksum_ = rdb::compute_crc64(record_, key_checksum_);
     if (!complete) return false;
     // A hash whose fields have all expired has no record.
@@ -380,8 +393,10 @@ Result<KeyPage> merge_replica_rows_into_page(std::span<const std::string> versio
       page.census.add_key({range.number, expires ? KeyClass::kExpiring : KeyClass::kLasting},
                           rdb::compute_crc64(*record));
     if (siblings) page.odd.push_back({Odd::Kind::kSiblings, range.number, name});
+    const uint64_t database = database_in_file(page_request, range.number, name);
+    note_key_beside_rules(page, page_request, database);
     if (!page_request.survey && !page_request.only_counts)
-      append_rdb_select_if_needed(page, named, range.number) += *record;
+      append_rdb_select_if_needed(page, named, database) += *record;
   }
   if (!page_request.counts) page.checksum = rdb::compute_crc64(page.bytes, page_request.checksum);
   return page;
@@ -409,12 +424,13 @@ ExportPageRequest make_count_and_digest_request(uint64_t now_ms) {
 }
 
 void fields(auto& io, ExportPageRequest& r) {
-  bool has_retention = r.retention_ms != 0, has_prefixes = !r.prefixes.empty();
-  io(r.dialect, as_bits<uint64_t>(r.survey, r.skips_unreadable, r.only_counts, has_retention, has_prefixes));
+  bool has_retention = r.retention_ms != 0, has_prefixes = !r.prefixes.empty(), has_rules = !r.ruled_prefixes.empty();
+  io(r.dialect, as_bits<uint64_t>(r.survey, r.skips_unreadable, r.only_counts, has_retention, has_prefixes, has_rules));
   io(r.now_ms, r.bytes, r.checksum);
   io.require(r.bytes > 0);
   if (has_retention) io(r.retention_ms);
   if (has_prefixes) io(r.prefixes);
+  if (has_rules) io(r.ruled_prefixes);
   io.rest(r.place);
   if (io.kReads) r.counts = r.only_counts;
 }

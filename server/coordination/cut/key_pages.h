@@ -35,6 +35,8 @@ struct ExportPageRequest {
   uint64_t retention_ms = 0;
   // If this is not empty, only the keys of the first database with one of these prefixes count.
   std::vector<std::string> prefixes = {};
+  // The keys with these prefixes are written into database 0, through which prefix rules let applications reach them.
+  std::vector<std::string> ruled_prefixes = {};
 
   std::string encode() const;
   static std::optional<ExportPageRequest> decode(std::string_view encoded);
@@ -53,6 +55,9 @@ struct KeyPage {
       kBloomFilter,  // A Bloom filter, which has a record only in a backup or an export for Cairn.
       // A stream with an item that some servers of the dialect would crash on. Only the second pass reads the items.
       kDisputedStream,
+      // The page has a key without one of ExportPageRequest::ruled_prefixes. Only the first pass says so, and names
+      // none.
+      kBesideRules,
     };
     Kind kind = Kind::kSeries;
     uint64_t database = 0;

@@ -73,8 +73,9 @@ class RdbExports::Export : public std::enable_shared_from_this<Export> {
     if (!directory_ || complete_ || reading_ || unsent_.size() >= page_request_.bytes) return;
     if (part_ == cut_.parts.size()) return page_request_.survey ? begin_file() : end_file();
     reading_ = true;
-    if (dialect_.cairn_types)
-      page_request_.retention_ms = directory_->keyspace(cut_.parts[part_].range.keyspace_id).retention_ms;
+    const KeyspaceId keyspace = cut_.parts[part_].range.keyspace_id;
+    if (dialect_.cairn_types) page_request_.retention_ms = directory_->keyspace(keyspace).retention_ms;
+    page_request_.ruled_prefixes = prefixes_exported_into_first_database(*directory_, keyspace);
     cut_.parts[part_].convergent() ? read_copies() : read_page(cut_.parts[part_].holders.size());
   }
 
@@ -159,7 +160,7 @@ class RdbExports::Export : public std::enable_shared_from_this<Export> {
     CAIRN_ASSERT_MSG(reading_, "an export reads one page at a time");
     reading_ = false;
     if (page_request_.survey) {
-      survey_.tally_key_page(cut_.parts[part_].range, page);
+      survey_.tally_key_page(cut_.parts[part_].range, page, !page_request_.ruled_prefixes.empty());
     } else {
       keys_ += page.keys;
       page_request_.checksum = page.checksum;

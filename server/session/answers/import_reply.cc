@@ -104,8 +104,16 @@ void assign_database_to_import(CommandSink& sink, const std::string& id, const s
     return done("-ERR a keyspace with a feed cannot follow an import\r\n");
   if (const auto& moving = hub.keyspaces.moving; moving && (moving->source == keyspace || moving->target == keyspace))
     return done("-ERR a keyspace cannot follow an import while a job moves its keys\r\n");
-  if (replays && std::ranges::count(hub.keyspaces.rules, keyspace, &KeyspaceChoices::Rule::from) != 0)
-    return done("-ERR a keyspace cannot follow an import while a prefix rule gives some of its keys to another\r\n");
+  // The importer attaches these keyspaces next. It should learn before it has closed this one that they cannot follow.
+  const auto cannot_follow = [&](const KeyspaceChoices::Rule& rule) {
+    return hub.keyspaces.keyspace_of(*selected, rule.prefix) == rule.to &&
+           (is_ordered(rule.to) || consensus::is_convergent(rule.to) ||
+            std::ranges::count(hub.keyspaces.with_feed, rule.to) != 0);
+  };
+  if (replays && std::ranges::any_of(hub.keyspaces.rules, cannot_follow))
+    return done(
+        "-ERR a prefix rule gives keys to a keyspace that cannot follow an import, because it is ordered or "
+        "convergent, or has a feed\r\n");
   if (follows_restore(hub, keyspace)) return done(kRestoreWrites);
   if (follows_import(hub, keyspace, kPartialLoadId) && !has_undo_log(id))
     return done("-ERR a recovery has left the keyspace partial; `cairnd status` says what to do\r\n");

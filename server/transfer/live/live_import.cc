@@ -56,7 +56,7 @@ class ShardFeed final : private Sink {
     job_.tell(fmt::format("checking a full copy of {} bytes", spool_.state().copy_bytes));
     CAIRN_TRY_VOID(read_copy(survey_));
     for (const auto& [own, database] : survey_.plan().databases)
-      CAIRN_TRY_VOID(following_.check_keyspace_empty_and_unclaimed(database));
+      CAIRN_TRY_VOID(following_.check_database_empty_and_unclaimed(database));
     return {};
   }
 
@@ -232,7 +232,7 @@ class LiveImport {
     CAIRN_TRY(const std::string listing, client.info("keyspace"));
     const auto& chosen = job_.choices.databases;
     for (const uint64_t own : parse_listed_databases(listing))
-      CAIRN_TRY_VOID(following.check_keyspace_empty_and_unclaimed(chosen.contains(own) ? chosen.at(own) : own));
+      CAIRN_TRY_VOID(following.check_database_empty_and_unclaimed(chosen.contains(own) ? chosen.at(own) : own));
     return {};
   }
 

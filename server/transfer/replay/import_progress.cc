@@ -71,6 +71,7 @@ Result<ImportProgress> ImportProgress::resume_or_prepare_import(Target& target, 
   CAIRN_TRY(own.can_load_, can_load(target));
   own.id_ = fmt::format("{}{}@1", own.can_load_ ? kLoadIdPrefix : "", make_import_run_id(name));
   CAIRN_TRY(own.databases_, fetch_database_imports(target));
+  CAIRN_TRY(own.rules_, PrefixRules::fetch(target));
   for (const auto& [number, database] : own.databases_) {
     const std::string_view other = name_in_import_id(database.import);
     if (!other.starts_with(name + "-") || !other.contains('@') || database.import.starts_with(kUndoIdPrefix)) continue;
@@ -94,6 +95,17 @@ Result<void> ImportProgress::call_and_require_success(uint64_t database,
 std::string ImportProgress::claim_id_of(uint64_t database) const {
   const auto known = databases_.find(database);
   return fmt::format("{}{}-{}", kClaimIdPrefix, name_, known != databases_.end() ? known->second.keyspace : database);
+}
+
+bool ImportProgress::is_attached(uint64_t database) const {
+  const auto own = databases_.find(database);
+  return own != databases_.end() && own->second.import == id_;
+}
+
+Result<void> ImportProgress::check_database_empty_and_unclaimed(uint64_t database) {
+  for (const uint64_t holder : rules_.holders_behind(database))
+    CAIRN_TRY_VOID(check_keyspace_empty_and_unclaimed(holder));
+  return check_keyspace_empty_and_unclaimed(database);
 }
 
 Result<void> ImportProgress::check_keyspace_empty_and_unclaimed(uint64_t database) {
@@ -131,12 +143,42 @@ Result<void> ImportProgress::check_keyspace_empty(uint64_t database) {
   return {};
 }
 
+// A flush in the source would empty such a keyspace for both databases. The keyspaces behind a database are attached
+// after it, so one that is attached before it has a database of its own.
+Result<void> ImportProgress::check_shares_no_keyspace(uint64_t database) const {
+  const auto shared = [](uint64_t giver, uint64_t holder) {
+    return Error{ErrorCode::kUnsupported, fmt::format("a rule gives keys of database {} to keyspace {}, where a "
+                                                      "database of the source would go too. Name another one with --db",
+                                                      giver, holder)};
+  };
+  for (const auto& [number, other] : databases_) {
+    if (other.import != id_) continue;
+    if (!is_attached(database) && rules_.holders_behind(database).contains(number)) return shared(database, number);
+    if (rules_.holders_behind(number).contains(database)) return shared(number, database);
+  }
+  return {};
+}
+
+// A keyspace can give a prefix away until it is fenced, so the rules are read again behind each new fence.
+Result<void> ImportProgress::attach_database(uint64_t database) {
+  if (ready_.contains(database) && is_attached(database)) return {};
+  CAIRN_TRY_VOID(check_shares_no_keyspace(database));
+  for (std::set<uint64_t> missing{database}; !missing.empty();) {
+    for (const uint64_t number : missing) CAIRN_TRY_VOID(attach_keyspace(number));
+    CAIRN_TRY(rules_, PrefixRules::fetch(*target_));
+    missing = rules_.holders_behind(database);
+    std::erase_if(missing, [this](uint64_t holder) { return is_attached(holder); });
+  }
+  ready_.insert(database);
+  return {};
+}
+
 // An undo or a restart flushes every keyspace that has the import's id. So a keyspace gets that id only after it was
 // counted empty behind a fence, since a client may write to it until then.
-Result<void> ImportProgress::attach_database(uint64_t database) {
-  if (const auto own = databases_.find(database); own != databases_.end() && own->second.import == id_) return {};
+Result<void> ImportProgress::attach_keyspace(uint64_t database) {
+  if (is_attached(database)) return {};
   CAIRN_TRY_VOID(check_keyspace_empty_and_unclaimed(database));
-  if (const auto own = databases_.find(database); own != databases_.end() && own->second.import == id_) return {};
+  if (is_attached(database)) return {};
   const std::string claim = claim_id_of(database);
   Result<void> claimed = call_and_require_success(0, {"CAIRN.IMPORT", "FOLLOW", claim, std::to_string(database)});
   if (claimed) {
@@ -150,7 +192,7 @@ Result<void> ImportProgress::attach_database(uint64_t database) {
   }
   CAIRN_TRY_VOID(call_and_require_success(0, {"CAIRN.IMPORT", "RENAME", claim, id_}));
   CAIRN_TRY(databases_, fetch_database_imports(*target_));
-  if (const auto own = databases_.find(database); own != databases_.end() && own->second.import == id_) return {};
+  if (is_attached(database)) return {};
   return Error{ErrorCode::kInUse, fmt::format("database {} of the cluster has stopped following", database)};
 }
 
@@ -164,16 +206,17 @@ void ImportProgress::drain_writes_and_reset_tracking() {
   refused_.reset();
 }
 
-Result<void> ImportProgress::send_write_at_position(uint64_t database, WriteId write,
+Result<void> ImportProgress::send_write_at_position(uint64_t database, std::string_view key, WriteId write,
                                                     std::span<const std::string> words,
                                                     std::function<std::string()> describe_command) {
   const auto [position, slot] = write;
   if (has_passed(position)) return {};
   CAIRN_TRY_VOID(attach_database(database));
-  const uint64_t previous = std::exchange(previous_[database * sharding::kSlots + slot], position);
+  const uint64_t holder = rules_.holder_of(database, key);
+  const uint64_t previous = std::exchange(previous_[holder * sharding::kSlots + slot], position);
   Request request;
   request.add_command(
-      {"CAIRN.IMPORT", "APPLY", id_, std::to_string(database), std::to_string(previous), std::to_string(position)},
+      {"CAIRN.IMPORT", "APPLY", id_, std::to_string(holder), std::to_string(previous), std::to_string(position)},
       words);
   request.done = [this, write, describe_command = std::move(describe_command)](std::string_view reply,
                                                                                bool /*repeated*/) -> Result<void> {
@@ -193,9 +236,9 @@ Result<void> ImportProgress::send_write_at_position(uint64_t database, WriteId w
 Result<std::string> ImportProgress::read_ignoring_expiry(uint64_t database, std::string_view command,
                                                          std::string_view key) {
   CAIRN_TRY_VOID(attach_database(database));
-  CAIRN_TRY(const std::string reply,
-            target_->send_and_await_reply(
-                0, {"CAIRN.IMPORT", "APPLY", id_, std::to_string(database), "0", "0", command, key}));
+  CAIRN_TRY(const std::string reply, target_->send_and_await_reply(
+                                         0, {"CAIRN.IMPORT", "APPLY", id_,
+                                             std::to_string(rules_.holder_of(database, key)), "0", "0", command, key}));
   CAIRN_TRY(std::vector<std::string> words, flatten_reply(reply));
   return words.empty() ? std::string() : std::move(words[0]);
 }
@@ -220,10 +263,13 @@ Result<void> ImportProgress::change_import_id(std::string run, uint64_t passed_p
 // A flush also deletes the stored positions of the slots, so the progress is recorded in the import's id instead.
 Result<void> ImportProgress::flush_databases_at_position(std::optional<uint64_t> database, uint64_t position) {
   if (has_passed(position)) return {};
+  if (database && is_attached(*database)) CAIRN_TRY_VOID(check_shares_no_keyspace(*database));
   const bool is_loading = id_.starts_with(kLoadIdPrefix);
   CAIRN_TRY_VOID(change_import_id(run_, position - 1, is_loading));
+  const std::set<uint64_t> holders =
+      database && is_attached(*database) ? rules_.holders_behind(*database) : std::set<uint64_t>();
   for (const auto& [number, one] : databases_) {
-    if (one.import == id_ && database.value_or(number) == number)
+    if (one.import == id_ && (database.value_or(number) == number || holders.contains(number)))
       CAIRN_TRY_VOID(call_and_require_success(number, {"CAIRN.IMPORT", "FLUSH", id_}));
   }
   return change_import_id(run_, position, is_loading);

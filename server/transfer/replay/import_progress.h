@@ -4,6 +4,7 @@
 #include <optional>
 #include <unordered_map>
 
+#include "server/transfer/prefix_rules.h"
 #include "server/transfer/target.h"
 
 namespace cairn::server::transfer {
@@ -47,14 +48,17 @@ class ImportProgress {
   // The run identifies this attempt at the import. flush_and_restart_import() changes it.
   const std::string& run() const { return run_; }
 
+  // The next two also cover the keyspaces to which prefix rules send keys of the database.
   // Fails unless the database is assigned to this import already, or is empty and assigned to no import.
-  Result<void> check_keyspace_empty_and_unclaimed(uint64_t database);
+  Result<void> check_database_empty_and_unclaimed(uint64_t database);
   // Assigns the database to this import. send_write_at_position() and read_ignoring_expiry() call this themselves.
   Result<void> attach_database(uint64_t database);
+  const PrefixRules& rules() const { return rules_; }  // Those of an attached database no longer change.
   bool has_passed(uint64_t position) const { return position <= passed_; }
 
-  // `describe_command` names the command in an error.
-  Result<void> send_write_at_position(uint64_t database, WriteId write, std::span<const std::string> words,
+  // `describe_command` names the command in an error. The write goes to the keyspace that stores `key`.
+  Result<void> send_write_at_position(uint64_t database, std::string_view key, WriteId write,
+                                      std::span<const std::string> words,
                                       std::function<std::string()> describe_command);
   // Runs a reading command on a key, even if the key has expired, and returns the first value of the reply.
   Result<std::string> read_ignoring_expiry(uint64_t database, std::string_view command, std::string_view key);
@@ -78,7 +82,11 @@ class ImportProgress {
   ImportProgress(Target& target, std::string name) : target_(&target), name_(std::move(name)) {}
   Result<void> call_and_require_success(uint64_t database, std::initializer_list<std::string_view> words);
   std::string claim_id_of(uint64_t database) const;
+  bool is_attached(uint64_t database) const;
+  Result<void> check_keyspace_empty_and_unclaimed(uint64_t database);
   Result<void> check_keyspace_empty(uint64_t database);
+  Result<void> check_shares_no_keyspace(uint64_t database) const;
+  Result<void> attach_keyspace(uint64_t database);
   Result<void> change_import_id(std::string run, uint64_t passed_position, bool is_loading);
   void record_if_write_refused(WriteId write, std::string_view error);
 
@@ -89,6 +97,8 @@ class ImportProgress {
   bool resumes_ = false, can_load_ = false;
   std::optional<WriteId> refused_;
   std::map<uint64_t, Database> databases_;
+  PrefixRules rules_;
+  std::set<uint64_t> ready_;  // These databases are attached, and so are the keyspaces behind their rules.
   // The position of the last write that was sent, for each database and slot.
   std::unordered_map<uint64_t, uint64_t> previous_;
 };

@@ -15,6 +15,11 @@ uint64_t& Replay::target_database_of(uint64_t database) {
   return places_.try_emplace(database, plan_.databases.at(database)).first->second;
 }
 
+Result<Replay::Place> Replay::place_of(uint64_t database, std::string_view key) {
+  CAIRN_TRY_VOID(following_.attach_database(target_database_of(database)));
+  return Place(sharding::key_slot(key), following_.rules().holder_of(target_database_of(database), key));
+}
+
 Result<void> Replay::send_write_at_position(uint64_t database, std::string_view key, uint64_t position,
                                             std::span<const std::string> words, What what) {
   const uint16_t slot = sharding::key_slot(key);
@@ -22,7 +27,7 @@ Result<void> Replay::send_write_at_position(uint64_t database, std::string_view 
   // The node would close the connection at every try.
   if (has_too_many_arguments(words))
     return Error{ErrorCode::kUnsupported, what() + " needs more than a million arguments"};
-  return following_.send_write_at_position(target_database_of(database), {position, slot}, words, std::move(what));
+  return following_.send_write_at_position(target_database_of(database), key, {position, slot}, words, std::move(what));
 }
 
 // An expired key is written too, because a later command may change its expiry.
@@ -81,12 +86,14 @@ Result<void> Replay::replay_command(const Command& command, const ReplayAction& 
     return head.describe_with_location();
   };
   switch (replay_action.kind) {
-    case ReplayAction::Kind::kUnknown: {    // The survey has let it pass.
-      std::map<uint16_t, Words> deletions;  // A slot takes one write at each position.
+    case ReplayAction::Kind::kUnknown: {  // The survey has let it pass.
+      std::map<Place, Words> deletions;   // A slot takes one write at each position.
       for (const std::string& key :
-           omit_keys_of_unsupported_command(left_out_, command.database, command.words, replay_action.named_keys))
-        deletions.try_emplace(sharding::key_slot(key), 1, "DEL").first->second.push_back(key);
-      for (const auto& [slot, deletion] : deletions)
+           omit_keys_of_unsupported_command(left_out_, command.database, command.words, replay_action.named_keys)) {
+        CAIRN_TRY(const Place place, place_of(command.database, key));
+        deletions.try_emplace(place, 1, "DEL").first->second.push_back(key);
+      }
+      for (const auto& [place, deletion] : deletions)
         CAIRN_TRY_VOID(send_write_at_position(command.database, deletion[1], position, deletion, what));
       break;
     }
@@ -147,6 +154,13 @@ Result<void> Replay::replay_write_command(uint64_t database, const CommandSpec& 
     words = json_delete_keeping_empty_root(words);
   argv.assign(words.begin(), words.end());
   const CommandSpec& sent = *find_command(argv[0]);
+  // The survey has checked this too, but it may not have known the rules or the command's database.
+  if (!following_.has_passed(position)) {
+    CAIRN_TRY_VOID(following_.attach_database(target_database_of(database)));
+    const Result<void> stays =
+        following_.rules().check_stays_in_one_keyspace(target_database_of(database), sent, words);
+    if (!stays) return with_context(stays.error(), what());
+  }
   // Only the slot of the first key records the position. So a command that also uses other slots runs with nothing else
   // in flight.
   const std::string_view noting = first_key(sent, argv);
@@ -162,12 +176,13 @@ Result<void> Replay::write_split_by_slot(const Command& command, const ReplayAct
                                          const What& what) {
   const std::span<const std::string> words = command.words;
   const auto step = static_cast<size_t>(replay_action.spec->step);
-  std::map<uint16_t, std::vector<std::string>> parts;
+  std::map<Place, std::vector<std::string>> parts;
   for (size_t at = 1; at < words.size(); at += step) {
-    std::vector<std::string>& part = parts.try_emplace(sharding::key_slot(words[at]), 1, words[0]).first->second;
+    CAIRN_TRY(const Place place, place_of(replay_action.database, words[at]));
+    std::vector<std::string>& part = parts.try_emplace(place, 1, words[0]).first->second;
     std::ranges::copy(words.subspan(at, step), std::back_inserter(part));
   }
-  for (auto& [slot, part] : parts)
+  for (auto& [place, part] : parts)
     CAIRN_TRY_VOID(replay_write_command(replay_action.database, *replay_action.spec, std::move(part), position, what));
   return {};
 }

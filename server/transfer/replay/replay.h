@@ -40,6 +40,8 @@ class Replay final : public Sink {
 
  private:
   using What = std::function<std::string()>;
+  using Place = std::pair<uint16_t, uint64_t>;  // A slot, and the number of its keyspace in the cluster.
+  Result<Place> place_of(uint64_t database, std::string_view key);
   Result<void> send_write_at_position(uint64_t database, std::string_view key, uint64_t position,
                                       std::span<const std::string> words, What what);
   Result<void> replay_write_command(uint64_t database, const CommandSpec& spec, Words words, uint64_t position,
