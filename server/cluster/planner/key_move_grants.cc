@@ -12,6 +12,7 @@
 #include "server/cluster/state/key_move.h"
 #include "server/cluster/zones/two_zones.h"
 #include "server/commands/rows/feed.h"
+#include "server/commands/rows/level_message.h"
 
 namespace cairn::server {
 namespace {
@@ -65,6 +66,33 @@ class KeyMoveStart {
           to_string(wanted.replication.protocol));
     }
     CAIRN_TRY_VOID(converts ? plan_conversion(wanted) : plan_prefix_move(wanted));
+    return finish();
+  }
+
+  // If the rule simply vanished, a node that has missed that would go on writing its keys into the keyspace, where no
+  // other node looks. A conversion gives the keyspace another id, so such writes fail. Its copy also sees every key.
+  Result<DirectoryChange> begin_removal_of_rules(const KeyspaceRecord& wanted) {
+    if (directory_.level() < kRuleUpkeepLevel)
+      return key_move_refusal("{}", level_too_low("removing a prefix rule", kRuleUpkeepLevel));
+    CAIRN_TRY_VOID(check_cluster());
+    CAIRN_TRY_VOID(choose_source_named(wanted.name));
+    if (wanted.rules.empty()) return key_move_refusal("name the rules that shall go, with at least one prefix");
+    KeyspaceRecord record = directory_.keyspace(move_.source);
+    std::vector<std::string> shown;
+    for (const PrefixRule& unwanted : wanted.rules) {
+      const std::string& prefix = shown.emplace_back(sharding::quoted(unwanted.prefix));
+      if (std::erase_if(record.rules, [&](const PrefixRule& rule) { return rule.prefix == unwanted.prefix; }) == 0)
+        return key_move_refusal("keyspace {} has no rule for the prefix {}", source_name(), prefix);
+      CAIRN_TRY_VOID(check_no_rule_refines(unwanted.prefix));
+    }
+    CAIRN_TRY_VOID(check_source_can_be_converted());
+    move_.description = fmt::format("keyspace {} gives up the prefix {}", record.name, fmt::join(shown, " and "));
+    CAIRN_TRY_VOID(plan_replacement(record));
+    return finish();
+  }
+
+ private:
+  Result<DirectoryChange> finish() {
     CAIRN_TRY_VOID(check_source());
     close_target();
     change_.events = {move_.description};
@@ -73,7 +101,17 @@ class KeyMoveStart {
     return std::move(change_);
   }
 
- private:
+  Result<void> check_no_rule_refines(const std::string& prefix) const {
+    for (const auto& [id, record] : directory_.keyspaces()) {
+      for (const PrefixRule& rule : record.rules) {
+        if (rule.from != move_.source || !rule.prefix.starts_with(prefix)) continue;
+        return key_move_refusal("keyspace {} has its prefix {} from this rule; remove that one first", record.name,
+                                sharding::quoted(rule.prefix));
+      }
+    }
+    return {};
+  }
+
   std::string source_name() const {
     return is_default(move_.source) ? "default" : directory_.keyspace(move_.source).name;
   }
@@ -132,18 +170,31 @@ class KeyMoveStart {
     return {};
   }
 
-  Result<void> plan_conversion(const KeyspaceRecord& wanted) {
-    const std::optional<KeyspaceId> source = directory_.keyspace_named(wanted.name);
+  Result<void> choose_source_named(const std::string& name) {
+    const std::optional<KeyspaceId> source = directory_.keyspace_named(name);
     if (!source) return Error{ErrorCode::kNotFound, "no keyspace of that name"};
     move_.source = *source;
     move_.prefixes = {""};
+    return {};
+  }
+
+  Result<void> plan_conversion(const KeyspaceRecord& wanted) {
+    CAIRN_TRY_VOID(choose_source_named(wanted.name));
     CAIRN_TRY_VOID(check_source_can_be_converted());
-    const KeyspaceRecord& old = directory_.keyspace(*source);
-    KeyspaceRecord record = settings_after_conversion(old, wanted);
+    const KeyspaceRecord& old = directory_.keyspace(move_.source);
+    const KeyspaceRecord record = settings_after_conversion(old, wanted);
     if (record.sharding == old.sharding && record.replication == old.replication && wanted.ranges == 0)
       return key_move_refusal("keyspace {} has this sharding and this consensus already", old.name);
+    move_.description = fmt::format("keyspace {} is converted to the sharding {} and the consensus {}", old.name,
+                                    to_string(record.sharding), to_string(record.replication.protocol));
+    return plan_replacement(record);
+  }
+
+  // Creates the target that takes the place of the source, and then has these settings and rules.
+  Result<void> plan_replacement(KeyspaceRecord record) {
+    const KeyspaceRecord& old = directory_.keyspace(move_.source);
+    std::vector<PrefixRule> rules = std::exchange(record.rules, {});
     record.number = 0;
-    record.rules.clear();
     record.name = fmt::format("converting-{}", move_.serial);
     while (directory_.keyspace_named(record.name)) record.name += '_';
     CAIRN_TRY_VOID(create_target(record));
@@ -154,14 +205,12 @@ class KeyMoveStart {
       if (row->keyspace_id != move_.target) continue;
       row->keyspace = old.name;
       row->number = old.number;
-      row->fenced = fenced_prefixes_of(directory_, *source);
+      row->fenced = fenced_prefixes_of(directory_, move_.source);
     }
     KeyspaceRecord settings = target();
     settings.name = old.name;
-    settings.rules = old.rules;
+    settings.rules = std::move(rules);
     move_.settings = settings.encode();
-    move_.description = fmt::format("keyspace {} is converted to the sharding {} and the consensus {}", old.name,
-                                    to_string(record.sharding), to_string(record.replication.protocol));
     return check_room_for_second_copy();
   }
 
@@ -260,7 +309,10 @@ Result<DirectoryChange> plan_key_move_start(const Request& request, const Planne
   const std::optional<KeyMoveOrder> order = KeyMoveOrder::decode(request.text);
   const std::optional<KeyspaceRecord> wanted = order ? KeyspaceRecord::decode(order->keyspace) : std::nullopt;
   if (!wanted) return key_move_refusal("the leader of the system range cannot read this request");
-  CAIRN_TRY(DirectoryChange change, KeyMoveStart(facts, *order).begin(*wanted, order->converts));
+  KeyMoveStart start(facts, *order);
+  CAIRN_TRY(DirectoryChange change, request.kind == Request::Kind::kRemovePrefixes
+                                        ? start.begin_removal_of_rules(*wanted)
+                                        : start.begin(*wanted, order->converts));
   // The sender names the job in its reply, so it must have known the last one.
   if (request.serial != facts.directory->key_moves().last_serial + 1)
     return key_move_refusal("another job has moved keys just now; repeat the request");

@@ -13,7 +13,7 @@ struct DirectoryChange;
 struct PlannerFacts;
 struct Request;
 
-// As plan_operator_request(), for kBeginKeyMove.
+// As plan_operator_request(), for kBeginKeyMove and kRemovePrefixes.
 Result<DirectoryChange> plan_key_move_start(const Request& request, const PlannerFacts& facts);
 // The same for kAdvanceKeyMove and kCancelKeyMove. If a stage cannot end yet, the error says why.
 Result<DirectoryChange> plan_key_move_step(const Request& request, const PlannerFacts& facts);

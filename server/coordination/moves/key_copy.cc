@@ -191,6 +191,10 @@ void KeyCopy::end_step(Part& part, std::string error) {
   if (part.kind == part.failing_kind) part.error = std::move(error);
   if (part.error.starts_with("MISCONF") && now >= part.failing_since + kFullDiskPatience)
     stop_ = {KeyMoveReport::Event::kFailed, "a disk is full: " + part.error};
+  if (part.error.starts_with(kKeyUnderRemovedRule)) {
+    stop_ = {KeyMoveReport::Event::kFailed,
+             part.error.substr(part.error.find(' ') + 1) + ", and only a rule without keys can be removed"};
+  }
   if (part.error.starts_with("CROSSSLOT")) {
     stop_ = {KeyMoveReport::Event::kFailed,
              part.error.substr(part.error.find(' ') + 1) +

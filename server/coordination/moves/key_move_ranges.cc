@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <map>
 
 #include "server/call/internal_commands.h"
@@ -9,12 +10,22 @@
 #include "server/cluster/state/node_state.h"
 #include "server/commands/key_move/moved_rows.h"
 #include "server/commands/key_move/moved_series.h"
+#include "server/commands/rows/row_format.h"
 #include "server/replica/commit/ack_gate.h"
 #include "server/resp/messages.h"
 #include "server/routing/range_router.h"
+#include "sharding/key_encoding.h"
 #include "sharding/slot.h"
 
 namespace cairn::server {
+namespace {
+// A key whose meta row cannot be read exists too.
+bool writes_existing_key(const storage::Op& op, uint64_t now_ms) {
+  if (op.kind != storage::OpKind::kPut || !sharding::is_meta_row(op.key)) return false;
+  MetaRow meta;
+  return !decode_meta_row(op.value, meta) || !meta.is_due(now_ms);
+}
+}  // namespace
 
 KeyMoveRanges::KeyMoveRanges(const DataPlanePart& part, RangeRouter& router, const KeyMove& move)
     : DataPlanePart(part),
@@ -23,7 +34,8 @@ KeyMoveRanges::KeyMoveRanges(const DataPlanePart& part, RangeRouter& router, con
       import_(move.import()),
       source_(move.source),
       target_(move.target),
-      prefixes_(move.prefixes) {}
+      prefixes_(move.prefixes),
+      given_up_(prefixes_given_up(move, node_.directory.keyspace(move.source))) {}
 
 bool KeyMoveRanges::has_newest_order(RangeId range, const KeyMoveReply& reply) const {
   const sharding::RangeDescriptor* row = node_.directory.find_range(range);
@@ -113,13 +125,18 @@ void KeyMoveRanges::write_to_target(const KeyMoveReply& changes, KeyspaceId rows
   const uint64_t now_ms = loop_.wall_ms();
   std::string scratch;
   SeriesPairs separated;
+  std::string refusal;
   const auto take = [&](const storage::Op& op, std::string_view key, uint16_t slot) {
+    const auto begins_key = [key](const std::string& prefix) { return key.starts_with(prefix); };
+    if (std::ranges::any_of(given_up_, begins_key) && writes_existing_key(op, now_ms))
+      refusal = error_reply(fmt::format("{} the key {} has the prefix", kKeyUnderRemovedRule, sharding::quoted(key)));
     batches[map.locate({target_, slot}, key).value_or(RangeId())].add(
         with_series_deadline(op, retention, now_ms, scratch));
     for (std::string& partner : series_separated_from(op, key, prefixes_, target_))
       separated.emplace_back(key, std::move(partner));
   };
   translate_operations(changes.operations, rows_id, changes.version_counter, target_, take);
+  if (!refusal.empty()) return loop_.run_later(life_.guard([refusal, done = std::move(done)] { done(refusal); }));
   std::vector<Write> writes;
   for (auto& [range, batch] : batches) {
     const KeyMoveWrite header{node_.directory.find_range(range)->generation, import_, changes.version_counter};

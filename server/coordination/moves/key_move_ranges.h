@@ -14,6 +14,8 @@ namespace cairn::server {
 
 class RangeRouter;
 
+inline constexpr std::string_view kKeyUnderRemovedRule = "INUSE";
+
 // One object serves one epoch of a job. No callback runs inside the call that it was given to, or after the object is
 // destroyed. Thread safety: on the range loop.
 class KeyMoveRanges : public DataPlanePart {
@@ -37,7 +39,8 @@ class KeyMoveRanges : public DataPlanePart {
   void delete_from_source(RangeId range, uint64_t generation, std::string_view operations, WriteDone done);
 
   // Applies the operations of `changes`, which have come from the source, to the ranges of the target. The error is
-  // CROSSSLOT if they have a downsampling rule that would not survive the move.
+  // CROSSSLOT if they have a downsampling rule that would not survive the move, and kKeyUnderRemovedRule if they
+  // have a key with a prefix that the job gives up.
   void write_to_target(const KeyMoveReply& changes, KeyspaceId rows_id, WriteDone done);
   // Succeeds if the leaders of all ranges of the target know this epoch, or after the switch, if they serve clients.
   void probe_target(bool has_switched, WriteDone done);
@@ -61,7 +64,7 @@ class KeyMoveRanges : public DataPlanePart {
   RangeRouter& router_;
   const uint64_t serial_, import_;
   const KeyspaceId source_, target_;
-  const std::vector<std::string> prefixes_;
+  const std::vector<std::string> prefixes_, given_up_;
   const Lifetime life_;
 };
 

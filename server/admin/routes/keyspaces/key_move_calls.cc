@@ -31,7 +31,11 @@ class KeyMoveConsequences {
         target_(KeyspaceRecord::decode(move.settings).value_or(KeyspaceRecord())) {}
 
   std::vector<std::string> list() {
-    if (move_.is_conversion()) {
+    if (!prefixes_given_up(move_, source_).empty()) {
+      lines_.emplace_back(
+          "The job copies the keyspace, and fails if it finds a key with the prefix. Afterwards, such keys are stored "
+          "where they were before the rule.");
+    } else if (move_.is_conversion()) {
       add_effects_of_conversion();
     } else {
       add_effects_of_new_rule();
@@ -173,13 +177,15 @@ class KeyMoveConsequences {
 
 }  // namespace
 
-void begin_key_move(const AdminSources& sources, const KeyspaceRecord& wanted, bool converts,
+void begin_key_move(const AdminSources& sources, const KeyspaceRecord& wanted, KeyMoveKind kind,
                     const nlohmann::json& body, bool dry_run, const AdminDone& done) {
   NodeAdmin& node = *sources.node;
-  const KeyMoveOrder order{converts, wanted.encode(), body.value("max_pause_ms", KeyMove::kUsualPauseMs)};
-  const Request request{.kind = Request::Kind::kBeginKeyMove,
-                        .serial = node.directory().key_moves().last_serial + 1,
-                        .text = order.encode()};
+  const KeyMoveOrder order{kind != KeyMoveKind::kPrefixMove, wanted.encode(),
+                           body.value("max_pause_ms", KeyMove::kUsualPauseMs)};
+  const Request request{
+      .kind = kind == KeyMoveKind::kRuleRemoval ? Request::Kind::kRemovePrefixes : Request::Kind::kBeginKeyMove,
+      .serial = node.directory().key_moves().last_serial + 1,
+      .text = order.encode()};
   // The answer describes the move, so this node plans it too.
   const Result<DirectoryChange> plan = node.plan_request_without_applying(request);
   if (!plan) return done(grant_of(plan_result_to_resp_reply(plan), "/v1/keyspaces"));

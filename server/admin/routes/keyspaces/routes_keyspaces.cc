@@ -360,7 +360,7 @@ void convert_keyspace(const AdminSources& s, const std::string& name, const json
   wanted.replication.protocol = present.replication.protocol;
   apply_sharding_json(body, wanted);
   apply_keyspace_settings_json(body, wanted);
-  begin_key_move(s, wanted, true, body, dry_run, done);
+  begin_key_move(s, wanted, KeyMoveKind::kConversion, body, dry_run, done);
 }
 
 // The keyspace from which a new one is to take its keys. None: no keys move, or the planner refuses the move.
@@ -414,7 +414,7 @@ void create_keyspace(const AdminSources& s, const json& body, bool dry_run, cons
   apply_keyspace_settings_json(body, record);
   if (const auto mistake = check_new_keyspace_settings(record, s.node->directory())) return done(mistake->reply());
   if (auto refusal = unknown_zone_reply(s.node->directory(), record.leader_zones)) return done(std::move(*refusal));
-  if (body.value("move_keys", false)) return begin_key_move(s, record, false, body, dry_run, done);
+  if (body.value("move_keys", false)) return begin_key_move(s, record, KeyMoveKind::kPrefixMove, body, dry_run, done);
   std::make_shared<KeyspaceCall>(s, Request::Kind::kCreateKeyspace, std::move(record), dry_run, done)->start();
 }
 
@@ -497,8 +497,9 @@ void change_keyspace(const AdminSources& s, const std::string& name, const json&
   apply_keyspace_settings_json(body, record);
   for (const PrefixRule& rule : s.node->directory().keyspace(*id).rules) {
     if (!body.contains("prefixes") || std::ranges::count(record.rules, rule.prefix, &PrefixRule::prefix) > 0) continue;
-    return done(conflict_reply(fmt::format("the prefix {} is left out", sharding::quoted(rule.prefix)), "prefixes",
-                               "A rule stays as long as its keyspace. Name the present prefixes and the new ones."));
+    return done(conflict_reply(
+        fmt::format("the prefix {} is left out", sharding::quoted(rule.prefix)), "prefixes",
+        "Name the present prefixes and the new ones. `cairnd keyspace remove-prefix` removes a rule without keys."));
   }
   std::make_shared<KeyspaceCall>(s, Request::Kind::kChangeKeyspace, std::move(record), dry_run, done)->start();
 }

@@ -4,7 +4,7 @@
 
 #include <set>
 
-#include "server/admin/replica_calls.h"
+#include "server/admin/routes/keyspaces/key_move_calls.h"
 #include "server/admin/routes/keyspaces/user_names.h"
 #include "server/cluster/planner/grants.h"
 #include "server/cluster/planner/planner_facts.h"
@@ -72,13 +72,19 @@ void change_with_consequences(const AdminSources& sources, Request::Kind kind, c
   });
 }
 
+void remove_prefixes(const AdminSources& sources, const CallPointer& call, const AdminDone& done) {
+  KeyspaceRecord wanted{.strategy = {}, .name = *call->text("name")};
+  for (const nlohmann::json& prefix : call->body.at("prefixes")) wanted.rules.push_back({prefix.get<std::string>()});
+  begin_key_move(sources, wanted, KeyMoveKind::kRuleRemoval, call->body, is_dry_run(*call), done);
+}
+
 }  // namespace
 
 void add_rule_upkeep_routes(RouteTable& table, const AdminSources& sources) {
   const Parameter name{.name = "name", .help = "name of the keyspace", .example = "default"};
-  const std::vector<Answer> answers{{200, kJson, "Grant", "It is done; or what would happen"},
-                                    {404, kProblemJson, "Problem", "No such keyspace"},
-                                    {409, kProblemJson, "Problem", "The request is refused, with the reason"}};
+  const Answer unknown{404, kProblemJson, "Problem", "No such keyspace"};
+  const Answer refused{409, kProblemJson, "Problem", "The request is refused, with the reason"};
+  const std::vector<Answer> answers{{200, kJson, "Grant", "It is done; or what would happen"}, unknown, refused};
   table.push_back({.method = "POST",
                    .path = "/v1/keyspaces/{name}/renumber",
                    .id = "renumberKeyspace",
@@ -107,6 +113,19 @@ void add_rule_upkeep_routes(RouteTable& table, const AdminSources& sources) {
                                   {.strategy = {}, .name = *call->text("name")}, consequences_of_confirming,
                                   is_dry_run(*call), done);
        }});
+  table.push_back(
+      {.method = "POST",
+       .path = "/v1/keyspaces/{name}/remove-prefixes",
+       .id = "removePrefixes",
+       .summary = "Removes prefix rules that have no keys",
+       .access = Access::kAdmin,
+       .parameters = {name, dry_run_parameter()},
+       .body = "PrefixRemoval",
+       .answers = {{200, kJson, "Grant", "What would happen"},
+                   {202, kJson, "Grant", "The job that removes the rules has begun"},
+                   unknown,
+                   refused},
+       .run = [&sources](const CallPointer& call, const AdminDone& done) { remove_prefixes(sources, call, done); }});
 }
 
 }  // namespace cairn::server
