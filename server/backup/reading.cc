@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include "server/cluster/state/key_move.h"
 #include "server/commands/dump/rdb_value.h"
 #include "server/commands/rows/row_families.h"
 #include "server/coordination/clients/local_session.h"
@@ -124,6 +125,9 @@ Result<Directory> BackupReader::load_cluster_metadata() {
   if (const auto& error = rows->error()) return *error;
   if (directory.level() > kBuildLevel)
     return Error{ErrorCode::kUnsupported, "a later version of Cairn has made the backup"};
+  // The backup lacks the target of a key move that was running, because the source still had all keys.
+  if (const std::optional<KeyMove> move = directory.key_moves().running; move && !move->has_switched())
+    directory.apply(keyspace_row_key(move->target), std::nullopt);
   return directory;
 }
 

@@ -102,7 +102,9 @@ void BackupService::commit_catalog_change(std::function<Result<void>(BackupCatal
 void BackupService::start_job(BackupOrder order, std::function<void(Result<uint64_t>)> done) {
   const auto store = find_store(node_.settings, order.store);
   if (!store) return done(store.error());
-  if (const KeyMoves& moves = node_.admin.directory().key_moves(); moves.running)
+  const KeyMoves& moves = node_.admin.directory().key_moves();
+  if (moves.running &&
+      (order.kind != BackupOrder::Kind::kCreate || !moves.allows_snapshots(node_.admin.directory().level())))
     return done(Error{ErrorCode::kInUse, moves.running_job_text()});
   order.store = store->name;
   const auto serial = std::make_shared<uint64_t>();
@@ -215,7 +217,7 @@ void BackupService::coordinate_job_as_leader() {
   if (!catalog_.job) {
     silent_since_.clear();
     const bool all_answer = std::ranges::all_of(peers, &PeerView::reachable);
-    if (node_.admin.directory().key_moves().running ||
+    if (!node_.admin.directory().key_moves().allows_snapshots(node_.admin.directory().level()) ||
         catalog_.most_overdue_store(node_.clock.wall_ms(), all_answer, moved_ms_) == nullptr)
       return;
     writing_ = true;

@@ -12,6 +12,7 @@
 
 #include "base/assert.h"
 #include "base/plant.h"
+#include "server/cluster/backups/backup_catalog.h"
 #include "server/cluster/planner/key_move_grants.h"
 #include "server/cluster/planner/keyspace_grants.h"
 #include "server/cluster/planner/range_change_orders.h"
@@ -191,7 +192,14 @@ class KeyMoveStep {
     return {};
   }
 
+  // A backup may have to take its snapshot again, which it cannot from the pause on.
+  Result<void> check_no_backup_runs() const {
+    const std::optional<BackupJob> job = BackupCatalog::of(directory_).job;
+    return job ? refusal(fmt::format("the job {} is running", job->id())) : Result<void>();
+  }
+
   Result<void> check_pause_can_be_short() const {
+    CAIRN_TRY_VOID(check_no_backup_runs());
     CAIRN_TRY_VOID(check_source_has_no_orders());
     if (!are_rules_applied_to_all_ranges(directory_, move_.source) ||
         !are_rules_applied_to_all_ranges(directory_, move_.target))

@@ -8,6 +8,7 @@
 #include "base/fields.h"
 #include "server/cluster/state/keyspace_record.h"
 #include "server/commands/import.h"
+#include "server/commands/rows/level.h"
 
 namespace cairn::server {
 namespace {
@@ -58,6 +59,11 @@ std::vector<std::string> prefixes_given_up(const KeyMove& move, const KeyspaceRe
 }
 
 std::string key_move_job_id(uint64_t serial) { return fmt::format("{}{}", kKeyMoveJobPrefix, serial); }
+
+// An earlier release would try to restore the target, which such a backup lacks.
+bool KeyMoves::allows_snapshots(uint32_t level) const {
+  return !running || (level >= kRuleUpkeepLevel && running->stage <= KeyMove::Stage::kCatchingUp);
+}
 
 std::string KeyMoves::running_job_text() const {
   CAIRN_ASSERT(running.has_value());

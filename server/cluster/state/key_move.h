@@ -107,6 +107,9 @@ struct KeyMoves {
   bool is_unfinished(KeyspaceId keyspace) const {
     return running && running->target == keyspace && !running->has_switched();
   }
+  // Whether a backup or an export can be taken at this cluster level. Until the pause, the source has all keys, and
+  // the target can be left out. Later the keys are in two keyspaces, and a snapshot would not tell which one counts.
+  bool allows_snapshots(uint32_t level) const;
   // Says which job runs, for a request that has to wait for it. Requires: one runs.
   std::string running_job_text() const;
 

@@ -127,7 +127,7 @@ class ConsistentCutCoordinator::Attempt : public std::enable_shared_from_this<At
   void choose_ranges_with_leaders() {
     const Directory& directory = cuts_.node_.directory;
     for (const auto& [keyspace, record] : directory.keyspaces()) {
-      if (consensus::is_convergent(keyspace) || !plan_.scope.includes(keyspace, record.number)) continue;
+      if (consensus::is_convergent(keyspace) || !includes(directory, keyspace)) continue;
       const bool may_omit = keyspace == kCursorKeyspace ? plan_.scope.allowed_gaps == CutScope::Gaps::kAny
                                                         : plan_.scope.may_omit_ranges_of(record.number);
       for (const auto& span : cuts_.ranges_.map().spans(keyspace)) {
@@ -146,9 +146,14 @@ class ConsistentCutCoordinator::Attempt : public std::enable_shared_from_this<At
     }
   }
 
-  // While a key move runs, its keys are in two keyspaces. A backup or an export would not tell which one counts.
   bool has_keys_twice(const Directory& directory) const {
-    return directory.key_moves().running && !plan_.scope.of_key_move;
+    return !directory.key_moves().allows_snapshots(directory.level()) && !plan_.scope.of_key_move;
+  }
+
+  // Only a key move itself reads its unfinished target.
+  bool includes(const Directory& directory, KeyspaceId keyspace) const {
+    return plan_.scope.includes(keyspace, directory.keyspace(keyspace).number) &&
+           (plan_.scope.of_key_move || !directory.key_moves().is_unfinished(keyspace));
   }
 
   void drain() {
@@ -241,8 +246,7 @@ class ConsistentCutCoordinator::Attempt : public std::enable_shared_from_this<At
     const sharding::RangeMap map(ranges);
     return std::ranges::all_of(ranges, [&](const auto& range) { return map.has(range.first); }) &&
            std::ranges::all_of(keyspaces, [&](const auto& keyspace) {
-             if (!plan_.scope.includes(keyspace.first, keyspace.second.number) || gaps_.contains(keyspace.first))
-               return true;
+             if (!includes(*directory_, keyspace.first) || gaps_.contains(keyspace.first)) return true;
              return (consensus::is_convergent(keyspace.first) ? directory_->range_map() : map).covers(keyspace.first);
            });
   }

@@ -158,7 +158,9 @@ class KeyMoveConsequences {
   }
 
   void add_backups() {
-    lines_.emplace_back("Backups, restores and exports cannot begin while the job runs.");
+    lines_.emplace_back(directory_.level() >= kRuleUpkeepLevel
+                            ? "Restores cannot begin while the job runs, nor backups and exports from its switch on."
+                            : "Backups, restores and exports cannot begin while the job runs.");
     if (BackupCatalog::of(directory_).good_ms() != 0)
       lines_.push_back(
           fmt::format("A backup follows the job. An earlier one can be restored into a new cluster, or here {}.",
