@@ -108,10 +108,10 @@ def conflicts_with_the_cluster(workspace):
     """A restore that conflicts with a prefix rule, an index or a keyspace number is refused, and gives no user another keyspace."""
     store = workspace.sub("store")
     old, new = (Place(workspace, name, "main=" + store) for name in ("old", "new"))
-    old.run("keyspace create alpha --ranges 1")
+    old.run("keyspace create alpha --number 1 --ranges 1")
     old.send([("SET", "order:1", "old"), ("ACL", "SETUSER", "app", "on", ">pw", "~*", "+@all", "db=0,1"), ("SELECT", 1),
               ("FT.CREATE", "people", "SCHEMA", "mail", "TAG"), ("SAVE",)])
-    new.run("keyspace create orders --prefix order: --ranges 1")
+    new.run("keyspace create orders --prefix order: --number 1 --ranges 1")
     new.run("keyspace create alpha --sharding range")
     new.send([("SET", "order:1", "live")])
     new.run("backup restore --keyspace default", 1, "a later rule gives")

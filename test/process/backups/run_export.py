@@ -113,7 +113,8 @@ def losses(workspace):
         # KEYS asks only the replica here, which has missed the last writes.
         wait_for(lambda: set(client("KEYS", "cart:[a-z]*")) == {b"cart:set", b"cart:count", b"cart:hash"}, "the repair of the restarted node", 60)
         ours, theirs = content(client), content(server)
-        expect({key: value for key, value in ours.items() if key[0] != 0 or key[1] == b"h"} == theirs, "the data differ")
+        exported = {(0, key[1]) if key[0] == 1 else key: value for key, value in ours.items() if key[0] != 0 or key[1] == b"h"}
+        expect(exported == theirs, "the data differ")
 
 
 def libraries_that_redis_refuses(workspace):

@@ -108,6 +108,43 @@ def odd_files(workspace):
         expect(new("INCR", "k") == 1, "after the abort")
 
 
+def prefix_rules(workspace):
+    """Commands reach the keyspaces of their keys. One that mixes keyspaces, or a keyspace that cannot follow, is refused."""
+    node = Cluster(workspace.path, 1, FEW_RANGES).start().nodes[0]
+    file = Path(workspace.path, "file")
+    for words in "logs --prefix=log: --ranges=2", "audit --prefix=log:audit: --ranges=1 --consensus=zab":
+        cairnd("keyspace", "create", *words.split(), "--config", node.file)
+
+    def take(lines, says, code):
+        file.write_bytes(b"".join(encode(*line.split()) for line in lines))
+        cairnd("import", to(node), file, code=code, says=says)
+
+    with node.client_connection() as new:
+        take(["SET a 1", "RENAME a log:a"], "--move-keys`. Nothing was written", 1)
+        take(["SET log:a 1", "SELECT 16", "SET own 1"], "would go too", 1)
+        cairnd("import", to(node), "--abort")
+        run_all(new, [("SET", "log:audit:old", 1)])
+        take(["SET a 1"], "database 17 of the cluster has keys", 1)
+        run_all(new, [("DEL", "log:audit:old")])
+        with redis(workspace) as old:
+            run_all(old, [("SET", "log:flushed", 1), ("SET", "log:audit:flushed", 1)])
+            with following(workspace, old, to(node)) as importer:
+                try:
+                    caught_up(workspace, old)
+                    run_all(old, [("FLUSHDB",), ("MSET", "{t}", 1, "log:{t}", 2, "log:audit:{t}", 3, "log:gone", 4), ("INCR", "log:{t}"),
+                                  ("RENAME", "log:audit:{t}", "log:audit:new"), ("DEL", "log:gone", "absent")])
+                    caught_up(workspace, old)
+                    expect(new("SET", "log:audit:own", 1).startswith("READONLY"), "a keyspace behind a rule takes the writes of clients")
+                    cairnd("verify", to(node), of(old), says="compared 4 keys: all equal", cwd=workspace.path)
+                finally:
+                    importer.kill()
+        cairnd("import", to(node), "--abort")
+        expect(new.pipeline([("SELECT", 17), ("KEYS", "*"), ("FLUSHALL",)])[1] == [b"log:audit:new"], "the keys of the inner rule")
+        cairnd("keyspace", "create", "sorted", "--prefix=s:", "--sharding=range", "--config", node.file)
+        take(["SET a 1"], "cannot follow an import", 1)
+        expect(new.pipeline([("SELECT", 0), ("SET", "a", 1)])[1] == b"OK", "the refused import has closed the database")
+
+
 def followed_keyspace(workspace):
     """A keyspace that follows an import refuses client writes, and applies each offset once, also after a failover."""
     cluster = Cluster(workspace.path, 3, FEW_RANGES).start()
@@ -367,6 +404,7 @@ def main():
     runner = Runner(__doc__)
     runner.check("following_append_only", lambda workspace: append_only(workspace, {}))
     runner.check("following_odd_files", odd_files)
+    runner.check("following_prefix_rules", prefix_rules)
     runner.check("following_keyspace", followed_keyspace)
     runner.check("following_kills", lambda workspace: live_under_kills(workspace, ("importer", "link", "split", "importer", "leader")))
     runner.check("following_beginning_again", beginning_again)

@@ -159,7 +159,7 @@ def a_deleted_keyspace_returns(workspace):
     """Deleting a keyspace waits for its safety backup, from which the keyspace returns with its prefix rule."""
     store = HeldStore(workspace)
     site = store.site
-    site.run("keyspace create orders --prefix order: --ranges 1")
+    site.run("keyspace create orders --prefix order: --number 1 --ranges 1")
     site.run("backup schedule --before-flush")
     site.send([("SET", "order:1", 1)])
     site.run("keyspace delete orders --yes")
@@ -168,7 +168,7 @@ def a_deleted_keyspace_returns(workspace):
     site.run("backup restore --keyspace orders", 1, "holds keys with the prefix")
     site.send([("DEL", "order:2")])
     site.send([("SELECT", 1), ("SET", "stray", 1)])  # This makes another keyspace with the number of the deleted one.
-    site.run("backup restore --keyspace orders", says="orders has the number 2, and had 1")
+    site.run("backup restore --keyspace orders", says="orders has the number 16, and had 1")
     expect(site.call("GET", "order:1") == b"1", "the keyspace and its rule")
     site.run("keyspace create other --ranges 1")
     store.hold()

@@ -21,7 +21,7 @@ from keyspace_replies import answers, refused, scan_all
 def life(workspace):
     """Keyspaces are created, selected, changed and deleted, keep their keys apart, and survive a kill of all nodes."""
     cluster = Cluster(workspace.path).start()
-    first = create_keyspace(cluster, name="first", ranges=4, compaction={"strategy": "lcs"}, compression="zstd", replication_factor=1)
+    first = create_keyspace(cluster, name="first", number=1, ranges=4, compaction={"strategy": "lcs"}, compression="zstd", replication_factor=1)
     expect((first["number"], first["ranges"], first["replication_factor"]) == (1, 4, 1), "the answer: %s" % first)
     expect(create_keyspace(cluster, name="one", sharding="whole", number=7)["number"] == 7, "a chosen number")
     with cluster.nodes[1].client_connection() as a, cluster.nodes[2].client_connection() as b:
@@ -43,7 +43,9 @@ def life(workspace):
         expect("deleted" in a.read(), "the reply to a client that was blocked")
         answers(a, ("GET k", "deleted"), ("DBSIZE", "deleted"), ("SCAN 0", "deleted"), ("SELECT 7", b"OK"), ("DBSIZE", 0),
                 ("SELECT 1", b"OK"))
-        expect(create_keyspace(cluster, name="next")["number"] == 8, "a number is given out once")
+        expect(create_keyspace(cluster, name="next")["number"] == 16, "the lower numbers are left to applications")
+        expect(call(cluster.nodes[2], "DELETE", "/v1/keyspaces/next")[0] == 200, "DELETE")
+        expect(create_keyspace(cluster, name="next")["number"] == 17, "a number is given out once")
         create_keyspace(cluster, name="one", number=7)
         answers(a, ("SET k 1", b"OK"), ("SELECT 7", b"OK"), ("DBSIZE", 0), ("SET k 7", b"OK"))
     cluster.kill()
@@ -66,7 +68,7 @@ def deleted_while_away(workspace):
     cluster = Cluster(workspace.path).start()
     create_keyspace(cluster, name="short", ranges=2, compression="none")
     with cluster.nodes[0].client_connection() as client:
-        client.pipeline([("SELECT", 1)] + [("SET", i, "short-lived") for i in range(100)])
+        client.pipeline([("SELECT", 16)] + [("SET", i, "short-lived") for i in range(100)])
     away = cluster.nodes[2]
     call(away, "POST", "/v1/storage/flush?keyspace=short")
     tables = os.path.join(away.directory, "data", "**", "*.sst")
@@ -92,10 +94,10 @@ def prefixes(workspace):
         refused(cluster, "GET", "/logs", None, 404, "no keyspace")
         answers(client, ("DEL log:1", 1))
         expect(create_keyspace(cluster, name="logs", sharding="range", prefixes=["log:"])["prefixes"] == ["log:"], "an active rule")
-        expect(create_keyspace(cluster, name="hot", prefixes=["log:hot:", "[*]"])["number"] == 2, "a rule inside another")
+        expect(create_keyspace(cluster, name="hot", prefixes=["log:hot:", "[*]"])["number"] == 17, "a rule inside another")
         answers(client, ("SET log:1 a", b"OK"), ("SET log:hot:1 b", b"OK"), ("SET [*]x c", b"OK"), ("DBSIZE", 1), ("KEYS *", [b"other"]),
                 ("MGET log:hot:1 other log:1 log:2 log:1", [b"b", b"1", b"a", None, b"a"]), ("RENAME other log:3", "CROSSSLOT"),
-                ("CAIRN.RANGE log: +", [b"log:1"]), ("SELECT 1", b"OK"), ("KEYS *", [b"log:1"]), ("SELECT 2", b"OK"), ("DBSIZE", 2),
+                ("CAIRN.RANGE log: +", [b"log:1"]), ("SELECT 16", b"OK"), ("KEYS *", [b"log:1"]), ("SELECT 17", b"OK"), ("DBSIZE", 2),
                 ("SELECT 0", b"OK"))
         expect("another keyspace" in client("EVAL", "redis.call('SET', 'log:{other}', 1)", 1, "other"), "a script writes behind the rule")
         expect(get(cluster, "/v1/ranges?key=log:1")["keyspace"] == "logs", "the range of a key")

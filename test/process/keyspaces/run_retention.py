@@ -55,7 +55,7 @@ def settings(workspace):
             ("PATCH", "/default", {"retention": "1d"}, "when it is created")):
         refused(node, method, path, body, 400 if method == "POST" else 409, words)
     with node.client_connection() as client:
-        expect(client.pipeline([("SELECT", 1), ("SET", "k", "v"), ("KEYS", "*")])[2] == [b"k"], "a plain key beside series")
+        expect(client.pipeline([("SELECT", 16), ("SET", "k", "v"), ("KEYS", "*")])[2] == [b"k"], "a plain key beside series")
 
     def applied():
         return call(node, "GET", "/v1/storage/levels?keyspace=brief")[1][0]["applied"]
@@ -77,7 +77,7 @@ def files_go(workspace):
 
     def write_until(condition, what):
         with cluster.nodes[0].client_connection() as client:
-            client("SELECT", 1)
+            client("SELECT", 16)
 
             def step():
                 now = int(time.time() * 1000)
@@ -95,7 +95,7 @@ def files_go(workspace):
     victim.wait_ready()
     write_until(lambda: all(dropped(node) > 0 for node in cluster.nodes), "a dropped file on every node")
     with victim.client_connection() as client:
-        client("SELECT", 1)
+        client("SELECT", 16)
         for i in range(SERIES):
             asked = time.time() * 1000
             found = {sample[0] for sample in client("TS.RANGE", "s%d" % i, "-", "+")}

@@ -37,7 +37,8 @@ def raw(port, data, timeout=8.0):
 # keyspace that is not ordered, or a store of backups (run_backups.py has one).
 OTHERWISE = {"/v1/upgrade/hold": 409, "/v1/jobs/{id}": 404, "/v1/storage/scrub": 409, "/v1/keyspaces/{name}/keys": 409,
              **{"/v1/backup" + rest: 404 for rest in ("s", "s/{id}", "s/{id}/verify", "s/{id}/restore", "-schedules/{store}")}}
-ONCE = ("createKeyspace", "convertKeyspace", "deleteKeyspace", "recover")  # they cannot be repeated at will
+# They cannot be repeated at will.
+ONCE = ("createKeyspace", "convertKeyspace", "renumberKeyspace", "confirmPrefixes", "removePrefixes", "deleteKeyspace", "recover")
 PROTOBUF = ("writePrometheus", "readPrometheus")  # run_prometheus.py calls them
 OF_USERS = ("putUser", "deleteUser", "createToken", "revokeToken", "importUsers")  # run_roles.py does
 
@@ -130,7 +131,12 @@ def every_operation(workspace):
                     answer = ask(port, method.upper(), target, wrong, {"Content-Type": kind})
                     expect(answer.status == wanted, "%s with %s answers %d" % (what, wrong, answer.status))
                     check_against(document, operation, answer, what)
-    for method, path, target, body, statuses in (("post", "/v1/keyspaces", "", '{"name": "new"}', (201, 409)),
+    for method, path, target, body, statuses in (("post", "/v1/keyspaces", "", '{"name": "new", "number": 9, "prefixes": ["new:"]}', (201, 409)),
+                                                 ("post", "/v1/keyspaces/{name}/renumber", "/new/renumber", '{"number": 30}', (200, 409)),
+                                                 ("post", "/v1/keyspaces/{name}/confirm-prefixes", "/new/confirm-prefixes", None, (200, 200)),
+                                                 ("post", "/v1/keyspaces/{name}/confirm-prefixes", "/none/confirm-prefixes", None, (404,)),
+                                                 ("post", "/v1/keyspaces/{name}/remove-prefixes", "/new/remove-prefixes?dry_run=true",
+                                                  '{"prefixes": ["new:"]}', (200,)),
                                                  ("post", "/v1/keyspaces/{name}/convert", "/new/convert?dry_run=true", '{"consensus": "zab"}', (200,)),
                                                  ("post", "/v1/keyspaces/{name}/convert", "/default/convert", '{"consensus": "zab"}', (409,)),
                                                  ("delete", "/v1/keyspaces/{name}", "/new", None, (200, 404))):

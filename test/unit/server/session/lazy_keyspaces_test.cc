@@ -178,7 +178,7 @@ TEST_CASE_METHOD(
     "an unused database number gets a free name beside the users' keyspaces, and a new keyspace after a deletion",
     "[lazy keyspaces]") {
   Session& early = in("1", 1);
-  change(Request::Kind::kCreateKeyspace, {.strategy = {}, .name = "db2", .sharding = Sharding::kWhole});
+  change(Request::Kind::kCreateKeyspace, {.strategy = {}, .name = "db2", .number = 1, .sharding = Sharding::kWhole});
   CHECK(named("db2").number == 1);
   CHECK(ask(early, {"SET", "k", "one"}) == kOk);
   CHECK(made() == 1);
@@ -187,7 +187,7 @@ TEST_CASE_METHOD(
   CHECK(all_replies(second, {{"GET", "k"}, {"SET", "k", "two"}}) == Words{kNil, kOk});
   CHECK(named("db2-2").number == 2);
   change(Request::Kind::kCreateKeyspace, {.strategy = {}, .name = "next", .ranges = 1});
-  CHECK(named("next").number == 3);
+  CHECK(named("next").number == 16);
 
   change(Request::Kind::kDeleteKeyspace, {.strategy = {}, .name = "db2-2"});
   CHECK_THAT(ask(second, {"SET", "k", "x"}), Catch::Contains("has been deleted"));

@@ -1,0 +1,152 @@
+#!/usr/bin/env python3
+"""What an operator does with prefix rules: numbers, confirmations, the settings of moved keys, removals, exports and backups."""
+from pathlib import Path
+
+from harness.backup_place import Place
+from harness.cluster import Workspace, expect, wait_for
+from harness.operations import call, id_of
+from harness.old_data import unpack
+from harness.runner import Runner
+from harness.sample_data import to
+
+
+def make_site(workspace: Workspace, name: str = "site", nodes: int = 1) -> Place:
+    return Place(workspace, name, "main=" + workspace.sub("store"), nodes)
+
+
+def warnings(site: Place) -> list[str]:
+    return [message["name"] for message in site.get("cluster")["messages"] if message["name"].startswith("prefix_")]
+
+
+def renumbering(workspace: Workspace) -> None:
+    """A keyspace leaves database 1 with its keys. Backups from before and after that restore, and report no loss."""
+    site = make_site(workspace)
+    site.run("keyspace create orders --prefix order: --number 1 --ranges 2")
+    site.send([*(("SET", "order:%d" % i, "old") for i in range(2000)), ("ACL", "SETUSER", "cache", "on", ">pw", "~*", "+@all", "db=1")])
+    site.run("backup create")
+    [before] = site.ids()
+    expect(warnings(site) == ["prefix_keyspace_number"], "the status does not warn")
+    expect('"cache"' in site.run("keyspace renumber orders --dry-run", says="gets the number 16 instead of 1"), "the user is not named")
+    site.run("keyspace renumber orders", code=2, says="no terminal for confirmation")
+    site.run("keyspace renumber orders --number 3 --yes", code=2, says="number")
+    site.run("keyspace renumber orders --number 30 --yes", says="done: ")
+    expect(site.call("FLUSHDB", database=1) == b"OK" and site.call("DBSIZE", database=30) == 2000 and not warnings(site), "the keys have not left")
+    expect(b"db=1" not in b"".join(site.call("ACL", "LIST")), "the user keeps a number that another application may take")
+    site.send([("SET", "order:1", "new")])
+    site.run("backup create")
+    expect("loss" not in site.run("backup list"), "the keys count as lost")
+    [after] = set(site.ids()) - {before}
+    for backup, value in (before, b"old"), (after, b"new"):
+        site.run("backup restore %s --replace --yes" % backup)
+        expect(site.call("GET", "order:1") == value and site.number("orders") == 30, "the restore of " + backup)
+    site.run("backup restore %s --keyspace orders --as copy" % before)
+    expect(site.number("copy") == 31 and not warnings(site), "the copy's number, or a restored rule")
+
+
+def confirmation(workspace: Workspace) -> None:
+    """A rule from the backup of an earlier version is unconfirmed. A confirmation reaches later backups."""
+    unpack("2b1779f", workspace.path, "store")
+    site = make_site(workspace)
+    site.run("backup restore --keyspace feeds")
+    site.run("keyspace create fresh --prefix fresh: --ranges 1")
+    site.send([("ACL", "SETUSER", "app", "on", ">pw", "~*", "+@all", "db=0")])
+
+    def unconfirmed(place: Place) -> list[str]:
+        return [prefix for keyspace in place.get("keyspaces") for prefix in keyspace["unconfirmed_prefixes"]]
+    expect(unconfirmed(site) == ["feed:"] and "prefix_unconfirmed" in warnings(site), "the old rule counts as confirmed")
+    said = site.run("keyspace confirm-prefixes feeds --dry-run", says="FLUSHDB in database 0 will also delete")
+    expect('"app"' in said and unconfirmed(site) == ["feed:"], said)
+    site.run("keyspace confirm-prefixes default --yes", code=1, says="no prefix rules")
+    site.run("keyspace confirm-prefixes feeds --yes")
+    expect(not unconfirmed(site) and "prefix_unconfirmed" not in warnings(site), "the rule is not confirmed")
+    site.run("backup create")
+    other = make_site(workspace, "other")
+    other.run("backup restore --keyspace feeds")
+    expect(other.get("keyspaces/feeds")["prefixes"] == ["feed:"] and not unconfirmed(other), "the backup lacks the confirmation")
+
+
+def moved_settings(workspace: Workspace) -> None:
+    """Moved keys keep the settings that the command does not name, and a size limit has to be divided."""
+    site = make_site(workspace)
+    site.run("keyspace create cache --prefix c: --ranges 1 --consensus zab --max-bytes 8MiB --eviction allkeys-lru --durability all "
+             "--compaction lcs --compression zstd")
+
+    def settings(name: str) -> list[object]:
+        found = site.get("keyspaces/" + name)
+        return [*(found[field] for field in ("consensus", "max_bytes", "eviction", "durability")), found["compaction"]["strategy"],
+                found["compression"]["algorithm"]]
+    line = "keyspace create %s --prefix c:%s --ranges 1 --move-keys --yes "
+    site.run(line % ("a", "a"), code=1, says="--max-bytes")
+    site.run(line % ("a", "a") + "--max-bytes 2MiB", says="keyspace set cache --max-bytes")
+    expect(settings("a") == ["zab", 2 << 20, "allkeys-lru", "all", "lcs", "zstd"], str(settings("a")))
+    site.run(line % ("b", "b") + "--max-bytes default --consensus raft --durability quorum --compaction ics", says="no size limit")
+    expect(settings("b") == ["raft", None, "allkeys-lru", "quorum", "ics", "zstd"], str(settings("b")))
+    site.run("keyspace set a --prefix default", code=2, says="remove-prefix")
+    expect(site.get("keyspaces/a")["prefixes"] == ["c:a"], "the word default has become a rule")
+
+
+def removal(workspace: Workspace) -> None:
+    """A rule without keys goes, and its keyspace keeps its number, its other rules and its keys."""
+    site = make_site(workspace)
+    site.run("keyspace create pages --prefix page: --prefix pgae: --prefix log: --ranges 1")
+    site.run("keyspace create audit --prefix log:audit: --ranges 1")
+    site.send([("SET", "page:1", 1)])
+    for prefix, reason in ("page:", "only a rule without keys"), ("other:", "has no rule"), ("log:", "remove that one first"):
+        site.run("keyspace remove-prefix pages --yes --prefix " + prefix, code=1, says=reason)
+    site.run("keyspace remove-prefix pages --yes --prefix pgae:", says="gives up")
+    wait_for(lambda: site.call("SET", "pgae:1", 1) == b"OK", "default takes the prefix")
+    expect(site.get("keyspaces/pages")["prefixes"] == ["page:", "log:"] and site.call("KEYS", "p*", database=16) == [b"page:1"], "the keyspace")
+
+
+def export_and_import(workspace: Workspace) -> None:
+    """An export has the keys of rules in database 0. It fits a cluster with the same rules, and one without any."""
+    file = Path(workspace.sub("files"), "dump.rdb")
+    old, same, plain = (make_site(workspace, name) for name in ("old", "same", "plain"))
+    for site in old, same:
+        site.run("keyspace create logs --prefix log: --ranges 1 --sharding range")
+        site.run("keyspace create audit --prefix log:audit: --ranges 1")
+    keys = ["user:1", "log:1", "log:audit:1"]
+    old.send([("SET", key, 1) for key in keys])
+    export = "export --from 127.0.0.1:%d --for redis-7.0 %s" % (old.asked.client, file)
+    expect("databases" not in old.run(export, says="3 keys"), "Redis needs no further database")
+    plain.run("import %s %s" % (to(plain.asked), file))
+    expect(plain.call("EXISTS", *keys) == 3, "database 0 lacks keys")
+    old.send([("SELECT", 16), ("SET", "own", 1)])
+    old.run(export, says="`databases 17`")
+    same.run("import %s %s" % (to(same.asked), file))
+    expect(same.call("EXISTS", *keys, "own") == 3 and same.call("EXISTS", "own", database=16) == 1, "the keys are elsewhere")
+    for site in old, same:
+        site.run("verify %s %s" % (to(site.asked), file), says="compared 4 keys: all equal")
+
+
+def backup_during_a_move(workspace: Workspace) -> None:
+    """While a job waits for a range of its target, a backup has all keys once, and lacks the unfinished keyspace."""
+    site = make_site(workspace, nodes=3)
+    site.run("keyspace create pages --prefix page: --ranges 1")
+    site.run("keyspace create single --prefix one: --ranges 1 --replication-factor 1")
+    site.send([("SET", "page:1", 1), ("SET", "other", 1)])
+    [replica] = site.get("ranges?keyspace=single")[0]["replicas"]
+    [holder] = [node for node in site.nodes if id_of(node) == replica["node"]]
+    site.asked = next(node for node in site.nodes if node is not holder)
+    holder.kill()
+    body = {"name": "more", "prefixes": ["one:1"], "move_keys": True, "replication_factor": 3, "ranges": 1}
+    wait_for(lambda: call(site.asked, "POST", "/v1/keyspaces", body)[0] == 202 or site.get("jobs"), "the job begins")
+    site.run("backup create", code=None)
+    expect(len(site.ids()) == 1 and site.get("jobs/key-move-1")["state"] in ("running", "blocked"), "no backup beside the job")
+    site.run("backup restore --keyspace pages --as copy", code=1, says="key-move-1")
+    new = make_site(workspace, "new")
+    new.run("backup restore", code=None)
+    expect(new.call("EXISTS", "page:1", "other") == 2 and "more" not in [one["name"] for one in new.get("keyspaces")], str(new.get("keyspaces")))
+    holder.start().wait_ready()
+    wait_for(lambda: site.get("jobs/key-move-1")["state"] == "done", "the end of the move", 120)
+
+
+def main() -> None:
+    runner = Runner(__doc__)
+    for check in renumbering, confirmation, moved_settings, removal, export_and_import, backup_during_a_move:
+        runner.check("rule_upkeep_" + check.__name__, check)
+    runner.finish()
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,226 @@
+// Numbers, confirmations and removals of prefix rules, and key moves that are large in some way.
+#include <catch2/catch.hpp>
+
+#include "server/cluster/planner/grants.h"
+#include "server/cluster/planner/planner_facts.h"
+#include "server/cluster/state/key_move.h"
+#include "server/cluster/status/prefix_rule_warnings.h"
+#include "server/cluster/wire/requests.h"
+#include "test/support/test_cluster.h"
+
+namespace cairn::server {
+namespace {
+
+// The directory of one node, in which what is granted is applied at once.
+struct RuleDirectory {
+  explicit RuleDirectory(uint32_t level = kBuildLevel) {
+    const NodeRecord node{NodeId{1}, std::string(16, 'n'), {}};
+    REQUIRE(directory.apply(node_row_key(node.id), node.encode()));
+    std::string range;
+    sharding::encode(range, sharding::make_slot_range({1}, "default", {}, 0, 16383, {{node.id, {1}}}));
+    REQUIRE(directory.apply(range_row_key({1}), range));
+    set_level(level);
+    facts.self = node.id;
+    facts.directory = &directory;
+    facts.settings = &settings;
+    facts.ranges = &reports;
+  }
+  void set_level(uint32_t level) {
+    ClusterRecord cluster = directory.cluster().value_or(ClusterRecord{.uuid = std::string(16, 'u'), .ranges = 1});
+    cluster.level = level;
+    REQUIRE(directory.apply(cluster_row_key(), cluster.encode()));
+  }
+  // Returns the reason of a refusal, or nothing.
+  std::string ask(Request::Kind kind, const KeyspaceRecord& wanted) {
+    const Result<DirectoryChange> change = plan_operator_request({.kind = kind, .text = wanted.encode()}, facts);
+    if (!change) return change.error().message;
+    if (change->cluster) REQUIRE(directory.apply(cluster_row_key(), change->cluster->encode()));
+    for (const auto& [id, record] : change->keyspaces)
+      REQUIRE(directory.apply(keyspace_row_key(id), record.value_or(KeyspaceRecord()).encode()));
+    return {};
+  }
+  const KeyspaceRecord& create(const std::string& name, uint32_t number, std::vector<PrefixRule> rules = {}) {
+    REQUIRE(ask(Request::Kind::kCreateKeyspace,
+                {.strategy = {}, .name = name, .number = number, .ranges = 1, .rules = std::move(rules)})
+                .empty());
+    return named(name);
+  }
+  const KeyspaceRecord& named(const std::string& name) const {
+    return directory.keyspace(directory.keyspace_named(name).value_or(KeyspaceId()));
+  }
+  std::vector<std::string> warnings() const {
+    std::vector<std::string> names;
+    for (const HealthMessage& warning : prefix_rule_warnings(directory)) names.emplace_back(warning.name);
+    return names;
+  }
+
+  Directory directory;
+  config::NodeSettings settings;
+  FactsByRange reports;
+  PlannerFacts facts;
+};
+
+struct RuledCluster : test::TestCluster {
+  explicit RuledCluster(uint32_t ranges = 2)
+      : TestCluster([ranges](size_t /*node*/, NodeOptions& options) {
+          options.ranges = ranges;
+          options.balance = false;
+        }) {}
+
+  void order(Request::Kind kind, const KeyspaceRecord& record) {
+    REQUIRE_THAT(submit({.kind = kind, .text = record.encode()}), Catch::StartsWith("+"));
+    h.run_for(3 * kSecond);
+  }
+  const KeyMoves& moves() const { return first_running().directory().key_moves(); }
+  void begin_job(Request::Kind kind, const KeyspaceRecord& record) {
+    const KeyMoveOrder job{kind == Request::Kind::kRemovePrefixes, record.encode()};
+    REQUIRE_THAT(submit({.kind = kind, .serial = moves().last_serial + 1, .text = job.encode()}),
+                 Catch::StartsWith("+"));
+  }
+  KeyMoves::Ended await_job(Duration limit = 30 * kSecond) {
+    wait([&] { return !moves().running; }, "the end of the job", limit);
+    h.run_for(kSecond);
+    return moves().ended.back();
+  }
+
+  const KeyspaceRecord pages{.strategy = {}, .name = "pages", .ranges = 1, .rules = {{"page:"}}};
+};
+
+TEST_CASE("a keyspace gets a number below 16 only if it asks for one") {
+  RuleDirectory cluster;
+  CHECK(cluster.create("first", 0).number == 16);
+  CHECK(cluster.create("chosen", 3).number == 3);
+  CHECK(cluster.create("last", 65535).number == 65535);
+  CHECK(cluster.create("again", 0).number == 17);
+}
+
+TEST_CASE("the status warns of a prefix rule in a database of applications, until its keyspace is renumbered") {
+  RuleDirectory cluster;
+  cluster.create("plain", 2);
+  cluster.create("taken", 20);
+  CHECK(cluster.warnings().empty());
+  cluster.create("orders", 1, {{"order:"}});
+  CHECK(cluster.warnings() == std::vector<std::string>{"prefix_keyspace_number"});
+  const auto renumber = [&](const char* name, uint32_t number) {
+    return cluster.ask(Request::Kind::kRenumberKeyspace, {.strategy = {}, .name = name, .number = number});
+  };
+  CHECK_THAT(renumber("orders", 5), Catch::Contains("belong to applications"));
+  CHECK_THAT(renumber("orders", 20), Catch::Contains("taken has the number"));
+  CHECK_THAT(renumber("taken", 0), Catch::Contains("only the numbers below 16"));
+  CHECK_THAT(renumber("default", 0), Catch::Contains("stays"));
+  cluster.set_level(kOldestLevel);
+  CHECK_THAT(renumber("orders", 0), Catch::Contains("needs level"));
+  cluster.set_level(kBuildLevel);
+  CHECK(renumber("orders", 0).empty());
+  CHECK(cluster.named("orders").number == 21);
+  CHECK(cluster.warnings().empty());
+}
+
+TEST_CASE("a prefix rule from before level 34 is unconfirmed, also when a restore brings it back") {
+  RuleDirectory cluster(kOldestLevel);
+  const KeyspaceRecord old = cluster.create("old", 0, {{"old:"}});
+  CHECK_FALSE(old.rules.at(0).is_confirmed);
+  CHECK(cluster.warnings().empty());
+  CHECK_THAT(cluster.ask(Request::Kind::kConfirmPrefixes, old), Catch::Contains("needs level"));
+
+  cluster.set_level(kBuildLevel);
+  KeyspaceRecord more = old;
+  more.rules = {{"new:"}};
+  REQUIRE(cluster.ask(Request::Kind::kChangeKeyspace, more).empty());
+  CHECK_FALSE(cluster.named("old").rules.at(0).is_confirmed);
+  CHECK(cluster.named("old").rules.at(1).is_confirmed);
+  CHECK(cluster.warnings() == std::vector<std::string>{"prefix_unconfirmed"});
+  CHECK(cluster.ask(Request::Kind::kConfirmPrefixes, old).empty());
+  CHECK(cluster.named("old").rules.at(0).is_confirmed);
+  CHECK(cluster.warnings().empty());
+
+  const auto kActive = PrefixRule::State::kActive;
+  const KeyspaceRecord& restored =
+      cluster.create("restored", 0, {{"a:", {}, kActive, false}, {"b:", {}, kActive, true}});
+  CHECK_FALSE(restored.rules.at(0).is_confirmed);
+  CHECK(restored.rules.at(1).is_confirmed);
+}
+
+TEST_CASE("a connection that has selected a number stays with it when its keyspace is renumbered") {
+  RuledCluster cluster;
+  KeyspaceRecord record = cluster.pages;
+  record.number = 1;
+  record.replication.protocol = GENERATE(consensus::Protocol::kRaft, consensus::Protocol::kQuorum);
+  cluster.order(Request::Kind::kCreateKeyspace, record);
+  Session &shop = cluster.client(*cluster.nodes[1]), &other = cluster.client(*cluster.nodes[2]);
+  REQUIRE(cluster.ask(shop, {"SET", "page:1", "x"}) == "+OK\r\n");
+  REQUIRE(cluster.last_reply(other, {{"SELECT", "1"}, {"EXISTS", "page:1"}}) == ":1\r\n");
+  cluster.order(Request::Kind::kRenumberKeyspace, {.strategy = {}, .name = "pages"});
+  CHECK(cluster.ask(other, {"FLUSHDB"}) == "+OK\r\n");
+  CHECK(cluster.last_reply(other, {{"SET", "own", "1"}, {"DBSIZE"}}) == ":1\r\n");
+  CHECK(cluster.ask(shop, {"EXISTS", "page:1"}) == ":1\r\n");
+  CHECK(cluster.last_reply(other, {{"SELECT", "16"}, {"EXISTS", "page:1", "own"}}) == ":1\r\n");
+  for (test::HarnessNode* node : cluster.nodes) {
+    for (const auto& [id, replica] : node->node->replicas()) {
+      if (replica->shape().keyspace == "pages") CHECK(replica->shape().number == 16);
+    }
+  }
+}
+
+TEST_CASE("a prefix rule is removed only if it has no keys, and a node that misses that loses no write") {
+  RuledCluster cluster;
+  KeyspaceRecord record = cluster.pages;
+  record.rules.push_back({"cart:"});
+  cluster.order(Request::Kind::kCreateKeyspace, record);
+  Session& session = cluster.client(*cluster.nodes[0]);
+  REQUIRE(cluster.last_reply(session, {{"SET", "cart:1", "x"}, {"SET", "page:1", "x"}}) == "+OK\r\n");
+  cluster.begin_job(Request::Kind::kRemovePrefixes, cluster.pages);
+  CHECK_THAT(cluster.await_job().reason, Catch::Contains("\"page:1\" has the prefix"));
+  CHECK(cluster.ask(session, {"DEL", "page:1"}) == ":1\r\n");
+
+  test::HarnessNode& stale = *cluster.nodes[2];
+  cluster.cut_off(stale);
+  cluster.h.run_for(5 * kSecond);
+  cluster.begin_job(Request::Kind::kRemovePrefixes, cluster.pages);
+  REQUIRE(cluster.await_job().outcome == KeyMove::Outcome::kDone);
+  Session& late = cluster.client(stale);
+  cluster.send(late, {{"SET", "page:2", "x"}});
+  cluster.h.cut.clear();
+  const bool is_written = cluster.receive(late) == "+OK\r\n";
+  CHECK(cluster.ask(session, {"EXISTS", "page:2"}) == (is_written ? ":1\r\n" : ":0\r\n"));
+  CHECK(cluster.last_reply(session, {{"SET", "page:3", "x"}, {"EXISTS", "cart:1", "page:3"}}) == ":2\r\n");
+  CHECK(cluster.last_reply(session, {{"SELECT", "16"}, {"DBSIZE"}}) == ":1\r\n");
+}
+
+TEST_CASE("keys move out of many distant ranges, with a pause of a few round trips") {
+  constexpr int kKeys = 200;
+  RuledCluster cluster(128);
+  test::TestCluster::Commands writes;
+  for (int i = 0; i < kKeys; ++i) writes.push_back({"SET", "page:" + std::to_string(i), "x"});
+  Session& session = cluster.client(*cluster.nodes[0]);
+  REQUIRE(cluster.last_reply(session, writes) == "+OK\r\n");
+  cluster.h.frame_delay = 100 * kMillisecond;
+  cluster.begin_job(Request::Kind::kBeginKeyMove, cluster.pages);
+  cluster.wait([&] { return !cluster.moves().running || cluster.moves().running->has_switched(); }, "the switch",
+               60 * kSecond);
+  cluster.h.frame_delay = 0;
+  const KeyMoves::Ended job = cluster.await_job();
+  INFO(job.reason);
+  CHECK_THAT(job.description, Catch::Contains(": 200 keys compared"));
+}
+
+TEST_CASE("the progress of a key move does not hold the names of long keys") {
+  RuledCluster cluster;
+  Session& session = cluster.client(*cluster.nodes[0]);
+  for (const char* tag : {"a", "b", "c"})
+    REQUIRE(cluster.ask(session, {"SET", std::string("page:{") + tag + "}" + std::string(300'000, 'k'), "x"}) ==
+            "+OK\r\n");
+  cluster.begin_job(Request::Kind::kBeginKeyMove, cluster.pages);
+  size_t largest = 0;
+  cluster.wait(
+      [&] {
+        largest = std::max(largest, cluster.moves().encode().size());
+        return !cluster.moves().running;
+      },
+      "the end of the job");
+  CHECK(largest < 4096);
+  CHECK_THAT(cluster.moves().ended.back().description, Catch::Contains(": 3 keys compared"));
+}
+
+}  // namespace
+}  // namespace cairn::server
