@@ -12,7 +12,6 @@
 #include "server/cluster/planner/jobs.h"
 #include "server/cluster/planner/leader_zones.h"
 #include "server/cluster/planner/level_upgrade.h"
-#include "server/cluster/status/prefix_rule_warnings.h"
 #include "server/cluster/status/write_blocks.h"
 #include "server/coordination/cache/size_limits.h"
 #include "server/node/node.h"

@@ -183,26 +183,6 @@ Result<void> send_keyspace_request_and_print(const OperatorCall& call, const std
 
 const CliArgument kMaxPauseOption{"--max-pause", "TIME", "give up a pause of commands after this, such as 500ms (2s)"};
 
-std::string consequences_view(const json& plan) {
-  std::string text;
-  for (const json& line : plan.at("consequences")) text += "  - " + terminal_text(line.get<std::string>()) + "\n";
-  return text;
-}
-
-// Shows what the request will change, asks for confirmation, and sends it. Returns null after a dry run.
-Result<json> explain_confirm_and_post(const OperatorCall& call, const std::string& path, const json& body) {
-  CAIRN_TRY(const json plan, call.client.call("POST", path + "?dry_run=true", body));
-  const auto effect = plan.at("effect").get<std::string>();
-  if (call.input.has("--dry-run")) {
-    call.print_response(
-        plan, [&](const json&) { return terminal_text("dry run: " + effect) + "\n" + consequences_view(plan); });
-    return json();
-  }
-  fmt::print(stderr, "{}\n{}", terminal_text(effect), consequences_view(plan));
-  CAIRN_TRY_VOID(call.confirm(effect));
-  return call.client.call("POST", path, body);
-}
-
 Result<void> run_explained_change(const OperatorCall& call, std::string_view suffix, const json& body) {
   CAIRN_TRY(const json answer, explain_confirm_and_post(call, keyspace_api_path(call, suffix), body));
   if (answer.is_null()) return {};

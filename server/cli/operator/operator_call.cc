@@ -72,6 +72,12 @@ Result<CliInput> resolve_node_names_in_arguments(const std::vector<CliArgument>&
   return input;
 }
 
+std::string consequences_view(const json& plan) {
+  std::string text;
+  for (const json& line : plan.at("consequences")) text += "  - " + terminal_text(line.get<std::string>()) + "\n";
+  return text;
+}
+
 }  // namespace
 
 uint64_t OperatorCall::number(std::string_view name, uint64_t default_value) const {
@@ -129,6 +135,19 @@ Result<json> OperatorCall::order(const std::string& method, const std::string& p
   CAIRN_TRY(json answer, client.call(method, path));
   print_response(answer, answer.contains("effect") ? format_operation_effect : fields_view);
   return answer;
+}
+
+Result<json> explain_confirm_and_post(const OperatorCall& call, const std::string& path, const json& body) {
+  CAIRN_TRY(const json plan, call.client.call("POST", path + "?dry_run=true", body));
+  const auto effect = plan.at("effect").get<std::string>();
+  if (call.input.has("--dry-run")) {
+    call.print_response(
+        plan, [&](const json&) { return terminal_text("dry run: " + effect) + "\n" + consequences_view(plan); });
+    return json();
+  }
+  fmt::print(stderr, "{}\n{}", terminal_text(effect), consequences_view(plan));
+  CAIRN_TRY_VOID(call.confirm(effect));
+  return call.client.call("POST", path, body);
 }
 
 Result<void> OperatorCall::on_nodes(const NodeWork& work, const JsonView& view, std::string_view default_nodes) const {

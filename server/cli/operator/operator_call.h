@@ -41,6 +41,11 @@ struct OperatorCall {
   Result<void> ask_nodes(const std::string& method, const std::string& path, const JsonView& view) const;
 };
 
+// Shows the consequences that the request's dry run lists, asks for confirmation, and returns the answer to the
+// request. Returns null after --dry-run.
+Result<nlohmann::json> explain_confirm_and_post(const OperatorCall& call, const std::string& path,
+                                                const nlohmann::json& body);
+
 inline const CliArgument kDryRunOption{"--dry-run", "", "say what would happen, and change nothing"};
 inline const CliArgument kYesOption{"--yes", "", "do not ask"};
 inline const CliArgument kNoWaitOption{"--no-wait", "", "do not wait for completion"};

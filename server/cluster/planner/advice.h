@@ -72,4 +72,8 @@ struct Advice {
 
 Advice compute_tuning_advice(const AdviceFacts& facts);
 
+class Directory;
+// The prefix rules that need a decision of the operator.
+std::vector<HealthMessage> prefix_rule_warnings(const Directory& directory);
+
 }  // namespace cairn::server

@@ -319,6 +319,16 @@ Result<DirectoryChange> plan_key_move_start(const Request& request, const Planne
   return change;
 }
 
+std::vector<std::string> prefixes_given_up(const KeyMove& move, const KeyspaceRecord& source) {
+  std::vector<std::string> prefixes;
+  if (!move.is_conversion()) return prefixes;
+  const std::vector<PrefixRule> kept = KeyspaceRecord::decode(move.settings).value_or(KeyspaceRecord()).rules;
+  for (const PrefixRule& rule : source.rules) {
+    if (std::ranges::count(kept, rule.prefix, &PrefixRule::prefix) == 0) prefixes.push_back(rule.prefix);
+  }
+  return prefixes;
+}
+
 Result<void> check_change_beside_key_move(const DirectoryChange& change, const Directory& directory) {
   const KeyMoves& moves = directory.key_moves();
   if (!moves.running || !disturbs_key_move(change, directory, *moves.running)) return {};

@@ -2,11 +2,8 @@
 
 #include <fmt/format.h>
 
-#include <algorithm>
-
 #include "base/assert.h"
 #include "base/fields.h"
-#include "server/cluster/state/keyspace_record.h"
 #include "server/commands/import.h"
 #include "server/commands/rows/level.h"
 
@@ -47,16 +44,6 @@ void fields(Io& io, KeyMoveReport& report) {
 }
 
 uint64_t KeyMove::import() const { return import_number(fmt::format("{}@{}", key_move_job_id(serial), epoch)); }
-
-std::vector<std::string> prefixes_given_up(const KeyMove& move, const KeyspaceRecord& source) {
-  std::vector<std::string> prefixes;
-  if (!move.is_conversion()) return prefixes;
-  const std::vector<PrefixRule> kept = KeyspaceRecord::decode(move.settings).value_or(KeyspaceRecord()).rules;
-  for (const PrefixRule& rule : source.rules) {
-    if (std::ranges::count(kept, rule.prefix, &PrefixRule::prefix) == 0) prefixes.push_back(rule.prefix);
-  }
-  return prefixes;
-}
 
 std::string key_move_job_id(uint64_t serial) { return fmt::format("{}{}", kKeyMoveJobPrefix, serial); }
 

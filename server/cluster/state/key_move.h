@@ -17,8 +17,6 @@
 
 namespace cairn::server {
 
-struct KeyspaceRecord;
-
 struct KeyMove {
   // The numbers of both enums are stored.
   enum class Stage : uint8_t {
@@ -79,9 +77,6 @@ struct KeyMove {
   // The value of RowView::import in the target's ranges before the switch. Only writes of this epoch have it.
   uint64_t import() const;
 };
-
-// The prefixes whose rules a conversion removes from `source`. It fails if it finds a key with one of them.
-std::vector<std::string> prefixes_given_up(const KeyMove& move, const KeyspaceRecord& source);
 
 std::string key_move_job_id(uint64_t serial);
 inline constexpr std::string_view kKeyMoveJobPrefix = "key-move-";

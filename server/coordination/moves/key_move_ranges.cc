@@ -7,6 +7,7 @@
 
 #include "server/call/internal_commands.h"
 #include "server/call/outcome.h"
+#include "server/cluster/planner/key_move_grants.h"
 #include "server/cluster/state/node_state.h"
 #include "server/commands/key_move/moved_rows.h"
 #include "server/commands/key_move/moved_series.h"

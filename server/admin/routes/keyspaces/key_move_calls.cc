@@ -7,14 +7,16 @@
 
 #include "base/units.h"
 #include "server/admin/local_jobs.h"
-#include "server/admin/routes/keyspaces/user_names.h"
 #include "server/cluster/backups/backup_catalog.h"
 #include "server/cluster/planner/grants.h"
+#include "server/cluster/planner/key_move_grants.h"
 #include "server/cluster/planner/planner_facts.h"
 #include "server/cluster/state/key_move.h"
 #include "server/cluster/zones/two_zones.h"
+#include "server/commands/acl/user_table.h"
 #include "server/node/node_admin.h"
 #include "server/resp/messages.h"
+#include "server/session/users/users.h"
 
 namespace cairn::server {
 namespace {
@@ -178,6 +180,20 @@ class KeyMoveConsequences {
 };
 
 }  // namespace
+
+std::string names_of_users_with_only(const NodeAdmin& node, uint32_t allowed, uint32_t denied) {
+  constexpr size_t kNamesMax = 10;
+  const auto is_affected = [&](const acl::Selector& selector) {
+    return selector.allows_database(allowed) && !selector.allows_database(denied);
+  };
+  std::vector<std::string> names;
+  for (const auto& [name, user] : node.users().table()->users()) {
+    if (std::ranges::any_of(user->selectors, is_affected)) names.push_back(sharding::quoted(name));
+  }
+  const size_t more = names.size() - std::min(names.size(), kNamesMax);
+  names.resize(names.size() - more);
+  return fmt::format("{}{}", fmt::join(names, ", "), more != 0 ? fmt::format(" and {} more", more) : "");
+}
 
 void begin_key_move(const AdminSources& sources, const KeyspaceRecord& wanted, KeyMoveKind kind,
                     const nlohmann::json& body, bool dry_run, const AdminDone& done) {

@@ -5,7 +5,6 @@
 #include <set>
 
 #include "server/admin/routes/keyspaces/key_move_calls.h"
-#include "server/admin/routes/keyspaces/user_names.h"
 #include "server/cluster/planner/grants.h"
 #include "server/cluster/planner/planner_facts.h"
 #include "server/cluster/wire/requests.h"

@@ -1,10 +1,10 @@
 // Numbers, confirmations and removals of prefix rules, and key moves that are large in some way.
 #include <catch2/catch.hpp>
 
+#include "server/cluster/planner/advice.h"
 #include "server/cluster/planner/grants.h"
 #include "server/cluster/planner/planner_facts.h"
 #include "server/cluster/state/key_move.h"
-#include "server/cluster/status/prefix_rule_warnings.h"
 #include "server/cluster/wire/requests.h"
 #include "test/support/test_cluster.h"
 
