@@ -81,10 +81,11 @@ std::string KeyCopy::waits_for() const {
 // period, and would otherwise leave no turn for the rows.
 void KeyCopy::advance() {
   if (stop_ || mode_ == Mode::kHold) return;
+  const Instant now = loop_.now();
   Instant next = kNever;
   size_t copying = 0;
   for (Part& part : parts_) {
-    if (!part.is_copied && copying++ < kRangesCopyingRowsMax)
+    if (!part.is_copied && copying++ < ranges_copying_rows_)
       next = std::min(next, begin_step_if_due(part, true, false));
   }
   // Clients may be waiting for a round, so its length must not grow with the number of ranges.
@@ -94,7 +95,7 @@ void KeyCopy::advance() {
     next = std::min(next, begin_step_if_due(parts_[at], false, may_probe));
     if (steps_ - probes_ != pages_before) next_part_ = (at + 1) % parts_.size();
   }
-  if (next != kNever) advance_after(next - loop_.now());
+  if (next != kNever) advance_after(next - now);
 }
 
 // Returns when the step is due, or kNever if no timer has to wait for that. Within a range, changes come before rows,
@@ -137,7 +138,7 @@ void KeyCopy::begin_step(Part& part, KeyMoveRead::Kind kind) {
                 .position = part.position,
                 .last_index = mode_ == Mode::kUpToMarks ? part.mark : LogIndex(),
                 .rows_id = rows_id_,
-                .cursor = part.cursor},
+                .cursor = kind == KeyMoveRead::Kind::kRows ? part.cursor : ""},
                [this, &part, round = round_](Result<KeyMoveReply> reply) {
                  reply ? write_reply(part, round, std::move(*reply)) : end_step(part, reply.error().message);
                });
@@ -161,6 +162,9 @@ void KeyCopy::write_reply(Part& part, uint64_t round, KeyMoveReply reply) {
     } else {
       part.cursor = shared->cursor;
       part.is_copied = shared->is_at_end;
+      // A page has at least one row, and each step holds a dozen copies of its name.
+      has_long_names_ = has_long_names_ || part.cursor.size() > node_.options.key_move_page_bytes;
+      ranges_copying_rows_ = has_long_names_ ? 1 : std::min(ranges_copying_rows_ + 1, kRangesCopyingRowsMax);
     }
     end_step(part, {});
   });

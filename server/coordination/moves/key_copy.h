@@ -66,8 +66,10 @@ class KeyCopy : DataPlanePart {
   const std::function<void()> changed_;
   std::vector<Part> parts_;  // Their number never changes.
   Mode mode_ = Mode::kFollow;
-  size_t steps_ = 0, probes_ = 0;  // How many steps are under way, and how many of them are probes.
-  size_t next_part_ = 0;           // The ranges take turns when more steps are due than may run at once.
+  size_t steps_ = 0, probes_ = 0;   // How many steps are under way, and how many of them are probes.
+  size_t next_part_ = 0;            // The ranges take turns when more steps are due than may run at once.
+  size_t ranges_copying_rows_ = 1;  // How many may do so at once. It rises with each page of the usual size.
+  bool has_long_names_ = false;     // The name of a key was larger than a page.
   uint64_t round_ = 1;
   Instant timer_at_ = kNever;
   std::optional<Stop> stop_;
