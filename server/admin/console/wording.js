@@ -5,6 +5,7 @@ import { sizeText } from "./text.js";
 const FIELD_OF_FLAGS = [
   ["`cairnd keyspace create --move-keys`", "“Move existing keys”"],
   ["--keyspace and --as", "“What to restore” and “New name”"],
+  ["with --max-bytes. With `--max-bytes default`, or null in the API,", "under “Size limit”. With 0,"],
   ["Give --replace", "Choose “Replace the existing keys”"],
   ["so --replace would", "so replacing would"],
   ["With --keyspace", "With “What to restore”"],

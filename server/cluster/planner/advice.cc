@@ -423,12 +423,11 @@ std::vector<HealthMessage> prefix_rule_warnings(const Directory& directory) {
   for (const auto& [id, record] : directory.keyspaces()) {
     if (record.rules.empty()) continue;
     if (const auto old = std::ranges::find(record.rules, false, &PrefixRule::is_confirmed); old != record.rules.end()) {
-      const std::string source = is_default(old->from) ? "default" : directory.keyspace(old->from).name;
       warnings.push_back(
           {"prefix_unconfirmed", false,
            fmt::format(
-               "the prefix rule {} of keyspace {} is from an earlier version, so FLUSHDB in keyspace {} is refused",
-               sharding::quoted(old->prefix), record.name, source),
+               "the prefix rule {} of keyspace {} is from an earlier version, so FLUSHDB in database 0 is refused",
+               sharding::quoted(old->prefix), record.name),
            fmt::format("`cairnd keyspace confirm-prefixes {}` says what changes, and confirms the rule.",
                        record.name)});
     }

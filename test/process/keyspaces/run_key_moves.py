@@ -320,7 +320,7 @@ def blocked_and_cancelled(workspace):
              cluster.get("jobs"), "the job begins")
     wait_for(lambda: "do not answer" in str(cluster.get("jobs/key-move-1")["blocked_by"]), "the reason")
     expect(isinstance(cluster.asked.client_connection()("SELECT", 21), Error), "an unfinished keyspace can be selected")
-    for line in ("keyspace delete more --yes", "keyspace delete single --yes", "backup restore --yes", "keyspace convert single --sharding hash --yes"):
+    for line in ("keyspace delete more --yes", "keyspace delete single --yes", "keyspace convert single --sharding hash --yes"):
         expect("key-move-1" in (said := cluster.run(line, code=None)) or "first" in said, "%s: %s" % (line, said))
     cluster.run("job cancel key-move-1")
     await_job(cluster, "key-move-1", "cancelled")

@@ -42,6 +42,7 @@ class KeyMoveConsequences {
     } else {
       add_effects_of_new_rule();
       add_users_who_lose_keys();
+      add_settings();
       add_division_of_limit();
       add_weaker_guarantees();
     }
@@ -95,6 +96,14 @@ class KeyMoveConsequences {
     if (names.empty()) return;
     lines_.push_back(fmt::format("These users will lose the keys, unless you add {} to their db= rules first: {}.",
                                  target_.number, names));
+  }
+
+  // The request may have named none of them, and then they come from the source.
+  void add_settings() {
+    lines_.push_back(
+        fmt::format("Keyspace {} gets the number {}, the consensus {}, the durability {} and the eviction {}.",
+                    target_.name, target_.number, to_string(target_.replication.protocol),
+                    to_string(target_.replication.gate.value_or(AckGate()).mode), to_string(target_.limit.policy)));
   }
 
   void add_division_of_limit() {

@@ -1,8 +1,7 @@
 #include "server/admin/routes/keyspaces/routes_rule_upkeep.h"
 
 #include <fmt/format.h>
-
-#include <set>
+#include <fmt/ranges.h>
 
 #include "server/admin/routes/keyspaces/key_move_calls.h"
 #include "server/cluster/planner/grants.h"
@@ -35,22 +34,16 @@ std::vector<std::string> consequences_of_renumbering(const NodeAdmin& node, cons
 
 std::vector<std::string> consequences_of_confirming(const NodeAdmin& node, const KeyspaceRecord& before,
                                                     const KeyspaceRecord& /*after*/) {
-  std::vector<std::string> lines;
+  std::vector<std::string> prefixes;
   for (const PrefixRule& rule : before.rules) {
-    if (rule.is_confirmed) continue;
-    const uint32_t source = node.directory().keyspace(rule.from).number;
-    const std::string prefix = sharding::quoted(rule.prefix);
-    lines.push_back(fmt::format("FLUSHDB in database {} will also delete the keys with the prefix {}{}.", source,
-                                prefix, source != 0 ? ", and so will FLUSHDB in database 0" : ""));
-    for (const uint32_t database : std::set<uint32_t>{0, source}) {
-      const std::string names = names_of_users_with_only(node, database, before.number);
-      if (names.empty()) continue;
-      lines.push_back(fmt::format(
-          "These users of database {} will reach the keys with the prefix {}, as far as their key patterns allow: {}.",
-          database, prefix, names));
-    }
+    if (!rule.is_confirmed) prefixes.push_back(sharding::quoted(rule.prefix));
   }
-  if (lines.empty()) lines.emplace_back("Nothing changes, because all its rules are confirmed already.");
+  if (prefixes.empty()) return {"Nothing changes, because all its rules are confirmed already."};
+  std::vector<std::string> lines{
+      fmt::format("FLUSHDB in database 0 will also delete the keys with the prefix {}.", fmt::join(prefixes, " or ")),
+      "Their keyspace notifications will arrive on the channels of database 0."};
+  if (const std::string names = names_of_users_with_only(node, 0, before.number); !names.empty())
+    lines.push_back(fmt::format("These users will reach the keys, as far as their key patterns allow: {}.", names));
   return lines;
 }
 
