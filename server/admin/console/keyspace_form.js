@@ -23,7 +23,7 @@ function parseSize(text) {
   return Math.ceil(number * 1024 ** power);
 }
 
-// A rule takes its prefix literally and cannot be removed, so a separator or a wildcard must not slip into it unnoticed.
+// A rule takes its prefix literally, so a separator or a wildcard must not slip into it unnoticed.
 function parsePrefixes(text) {
   const prefixes = text.split(/[\s,]+/).filter(Boolean),
     pattern = prefixes.find((prefix) => /[*?]/.test(prefix));
