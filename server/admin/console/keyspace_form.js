@@ -23,7 +23,7 @@ function parseSize(text) {
   return Math.ceil(number * 1024 ** power);
 }
 
-// A rule takes its prefix literally and cannot be removed, so a separator or a wildcard must not slip into it unnoticed.
+// A rule takes its prefix literally, so a separator or a wildcard must not slip into it unnoticed.
 function parsePrefixes(text) {
   const prefixes = text.split(/[\s,]+/).filter(Boolean),
     pattern = prefixes.find((prefix) => /[*?]/.test(prefix));
@@ -60,7 +60,7 @@ const FIELDS = [
     write: JSON.parse,
     applies: (k) => !convergent(k) && k.prefixes !== "" && !controlOf({ name: "prefixes" }).disabled,
   },
-  { name: "number", label: "Number for SELECT", fixed: true, most: 65535, usual: "the next one" },
+  { name: "number", label: "Number for SELECT", fixed: true, most: 65535, usual: "the next one from 16 up" },
   { name: "replication_factor", label: "Replicas", most: 7, usual: "as the cluster, or as the moved keys" },
   {
     name: "durability",

@@ -101,6 +101,14 @@ json keyspace_request_from_options(const CliInput& input, bool for_creation) {
   return body;
 }
 
+// The word resets other settings. Taken as a prefix, it would divert keys that nobody has meant.
+Result<void> check_no_prefix_is_default(const json& body) {
+  if (std::ranges::count(body.value("prefixes", json::array()), "default") == 0) return {};
+  return Error{ErrorCode::kInvalidArgument,
+               "--prefix only adds a rule, and `cairnd keyspace remove-prefix` removes one. For keys that start with "
+               "the word `default`, name a longer prefix, such as default:"};
+}
+
 std::string keyspace_api_path(const OperatorCall& call, std::string_view suffix = {}) {
   return "/v1/keyspaces/" + url_text(call.input.text("name")) + std::string(suffix);
 }
@@ -175,6 +183,22 @@ Result<void> send_keyspace_request_and_print(const OperatorCall& call, const std
 
 const CliArgument kMaxPauseOption{"--max-pause", "TIME", "give up a pause of commands after this, such as 500ms (2s)"};
 
+Result<void> run_explained_change(const OperatorCall& call, std::string_view suffix, const json& body) {
+  CAIRN_TRY(const json answer, explain_confirm_and_post(call, keyspace_api_path(call, suffix), body));
+  if (answer.is_null()) return {};
+  call.print_response(
+      answer, [](const json& done) { return terminal_text("done: " + done.at("effect").get<std::string>()) + "\n"; });
+  return {};
+}
+
+Result<void> renumber_a_keyspace(const OperatorCall& call) {
+  return run_explained_change(call, "/renumber", keyspace_request_from_options(call.input, true));
+}
+
+Result<void> confirm_prefixes_of_a_keyspace(const OperatorCall& call) {
+  return run_explained_change(call, "/confirm-prefixes", json());
+}
+
 // Shows what the job will change, asks for confirmation, begins the job, and waits for its end.
 Result<void> run_key_move(const OperatorCall& call, const std::string& path, json body) {
   if (call.input.has("--max-pause")) {
@@ -183,20 +207,8 @@ Result<void> run_key_move(const OperatorCall& call, const std::string& path, jso
       return Error{ErrorCode::kInvalidArgument, "--max-pause takes a whole number and a unit, such as 500ms or 5s"};
     body["max_pause_ms"] = *ms;
   }
-  const bool is_dry_run = call.input.has("--dry-run");
-  const auto view = [is_dry_run](const json& plan) {
-    std::string text = terminal_text((is_dry_run ? "dry run: " : "") + plan.at("effect").get<std::string>()) + "\n";
-    for (const json& line : plan.at("consequences")) text += "  - " + terminal_text(line.get<std::string>()) + "\n";
-    return text;
-  };
-  CAIRN_TRY(const json plan, call.client.call("POST", path + "?dry_run=true", body));
-  if (is_dry_run) {
-    call.print_response(plan, view);
-    return {};
-  }
-  fmt::print(stderr, "{}", view(plan));
-  CAIRN_TRY_VOID(call.confirm(plan.at("effect").get<std::string>()));
-  CAIRN_TRY(const json begun, call.client.call("POST", path, body));
+  CAIRN_TRY(const json begun, explain_confirm_and_post(call, path, body));
+  if (begun.is_null()) return {};
   const auto id = begun.at("job").get<std::string>();
   if (call.input.has("--no-wait")) {
     call.print_response(begun, [&](const json&) { return fmt::format("the job {} has begun\n", id); });
@@ -213,6 +225,11 @@ Result<void> convert_a_keyspace(const OperatorCall& call) {
   return run_key_move(call, keyspace_api_path(call, "/convert"), std::move(body));
 }
 
+Result<void> remove_prefixes_of_a_keyspace(const OperatorCall& call) {
+  return run_key_move(call, keyspace_api_path(call, "/remove-prefixes"),
+                      keyspace_request_from_options(call.input, true));
+}
+
 std::vector<CliArgument> conversion_arguments(const CliArgument& name) {
   std::vector<CliArgument> arguments{name};
   for (const KeyspaceOption& option : keyspace_options(true)) {
@@ -225,6 +242,7 @@ std::vector<CliArgument> conversion_arguments(const CliArgument& name) {
 
 Result<void> create_a_keyspace(const OperatorCall& call) {
   json body = keyspace_request_from_options(call.input, true);
+  CAIRN_TRY_VOID(check_no_prefix_is_default(body));
   body["name"] = call.input.text("name");
   if (call.input.has("--move-keys")) {
     body["move_keys"] = true;
@@ -243,6 +261,7 @@ Result<void> confirm_if_change_loses_data(const OperatorCall& call, const json& 
 
 Result<void> change_a_keyspace(const OperatorCall& call) {
   json body = keyspace_request_from_options(call.input, false);
+  CAIRN_TRY_VOID(check_no_prefix_is_default(body));
   if (call.input.has("--feed") && call.input.text("--feed") == "off") {
     if (body.at("feed").size() > 1)
       return Error{ErrorCode::kInvalidArgument, "--feed off cannot be combined with other feed options"};
@@ -379,6 +398,21 @@ void add_keyspace_commands(CliTable& table) {
                 set,
                 operator_command("keyspace convert", "change a keyspace's sharding or consensus while it is in use",
                                  conversion_arguments(name), convert_a_keyspace),
+                operator_command("keyspace renumber", "give a keyspace with a number from 1 to 15 one from 16 upward",
+                                 {name, {"--number", "N", "for SELECT (the next one)"}, kDryRunOption, kYesOption},
+                                 renumber_a_keyspace),
+                operator_command("keyspace confirm-prefixes",
+                                 "let FLUSHDB and users of database 0 reach the keys of old prefix rules",
+                                 {name, kDryRunOption, kYesOption}, confirm_prefixes_of_a_keyspace),
+                operator_command("keyspace remove-prefix", "remove a prefix rule that has no keys",
+                                 {name,
+                                  {"--prefix", "PREFIX", "of the rule; may be repeated", true, true},
+                                  kMaxPauseOption,
+                                  kDryRunOption,
+                                  kYesOption,
+                                  kNoWaitOption,
+                                  kTimeoutOption},
+                                 remove_prefixes_of_a_keyspace),
                 operator_command("keyspace delete", "delete a keyspace with all its keys",
                                  {name, kDryRunOption, kYesOption}, delete_a_keyspace),
                 operator_command("keyspace keys", "list keys of an ordered keyspace, or of one tag",

@@ -79,6 +79,8 @@ class Grant {
       case Request::Kind::kDecommission: CAIRN_TRY_VOID(decommission()); break;
       case Request::Kind::kCreateKeyspace:
       case Request::Kind::kChangeKeyspace:
+      case Request::Kind::kRenumberKeyspace:
+      case Request::Kind::kConfirmPrefixes:
       case Request::Kind::kDeleteKeyspace: return plan_keyspace_request(request_, facts_);
       case Request::Kind::kLimitKeyspace: return plan_size_limit_change(request_, directory_);
       case Request::Kind::kCreateKeyspaceForNumber: return plan_keyspace_for_database(request_.serial, facts_);
@@ -88,6 +90,7 @@ class Grant {
       case Request::Kind::kTellOfIndex: return plan_index_request(request_, *facts_.directory);
       case Request::Kind::kSetFeed: return plan_feed_request(request_, facts_);
       case Request::Kind::kNoteMinorityWrites: note_minority_writes(); break;
+      case Request::Kind::kRemovePrefixes:
       case Request::Kind::kBeginKeyMove: return plan_key_move_start(request_, facts_);
       case Request::Kind::kAdvanceKeyMove:
       case Request::Kind::kCancelKeyMove: return plan_key_move_step(request_, facts_);

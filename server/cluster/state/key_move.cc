@@ -5,6 +5,7 @@
 #include "base/assert.h"
 #include "base/fields.h"
 #include "server/commands/import.h"
+#include "server/commands/rows/level.h"
 
 namespace cairn::server {
 namespace {
@@ -45,6 +46,11 @@ void fields(Io& io, KeyMoveReport& report) {
 uint64_t KeyMove::import() const { return import_number(fmt::format("{}@{}", key_move_job_id(serial), epoch)); }
 
 std::string key_move_job_id(uint64_t serial) { return fmt::format("{}{}", kKeyMoveJobPrefix, serial); }
+
+// An earlier release would try to restore the target, which such a backup lacks.
+bool KeyMoves::allows_snapshots(uint32_t level) const {
+  return !running || (level >= kRuleUpkeepLevel && running->stage <= KeyMove::Stage::kCatchingUp);
+}
 
 std::string KeyMoves::running_job_text() const {
   CAIRN_ASSERT(running.has_value());

@@ -92,8 +92,8 @@ struct KeyMoves {
   uint64_t last_serial = 0;
   std::optional<KeyMove> running = {};
   std::vector<Ended> ended = {};  // The oldest comes first.
-  uint64_t switches = 0;          // How many jobs have switched.
-  uint64_t last_done_ms = 0;      // When the last of those has ended.
+  uint64_t switches = 0;          // How many jobs have switched, and how many keyspaces were renumbered.
+  uint64_t last_done_ms = 0;      // When the last job that switched has ended.
   // For each keyspace that was converted, the one that has its name and number now.
   std::map<KeyspaceId, KeyspaceId> successors = {};
 
@@ -102,6 +102,9 @@ struct KeyMoves {
   bool is_unfinished(KeyspaceId keyspace) const {
     return running && running->target == keyspace && !running->has_switched();
   }
+  // Whether a backup or an export can be taken at this cluster level. Until the pause, the source has all keys, and
+  // the target can be left out. Later the keys are in two keyspaces, and a snapshot would not tell which one counts.
+  bool allows_snapshots(uint32_t level) const;
   // Says which job runs, for a request that has to wait for it. Requires: one runs.
   std::string running_job_text() const;
 

@@ -9,6 +9,7 @@
 #include "server/admin/local_jobs.h"
 #include "server/cluster/backups/backup_catalog.h"
 #include "server/cluster/planner/grants.h"
+#include "server/cluster/planner/key_move_grants.h"
 #include "server/cluster/planner/planner_facts.h"
 #include "server/cluster/state/key_move.h"
 #include "server/cluster/zones/two_zones.h"
@@ -32,13 +33,20 @@ class KeyMoveConsequences {
         target_(KeyspaceRecord::decode(move.settings).value_or(KeyspaceRecord())) {}
 
   std::vector<std::string> list() {
-    if (move_.is_conversion()) {
+    if (!prefixes_given_up(move_, source_).empty()) {
+      lines_.emplace_back(
+          "The job copies the keyspace, and fails if it finds a key with the prefix. Afterwards, such keys are stored "
+          "where they were before the rule.");
+    } else if (move_.is_conversion()) {
       add_effects_of_conversion();
     } else {
       add_effects_of_new_rule();
       add_users_who_lose_keys();
+      add_settings();
+      add_division_of_limit();
       add_weaker_guarantees();
     }
+    add_loss_of_order();
     add_weaker_placement();
     lines_.push_back(fmt::format(
         "Commands on the keys pause at the switch, which is given up after {} ms. An EXEC returns nil if it "
@@ -52,6 +60,16 @@ class KeyMoveConsequences {
 
  private:
   void add_effects_of_new_rule() {
+    if (directory_.level() < kRuleUpkeepLevel) return add_effects_of_rule_before_upgrade();
+    lines_.emplace_back(
+        "The keys stay part of database 0, with its transactions, scripts, listings and notifications. FLUSHDB there "
+        "deletes them too.");
+    lines_.emplace_back(
+        "In database 0, DBSIZE will have to scan these keys, and FLUSHDB cannot be queued in MULTI. TS.CREATERULE "
+        "between one of them and another key will return CROSSSLOT.");
+  }
+
+  void add_effects_of_rule_before_upgrade() {
     lines_.push_back(fmt::format(
         "A command that uses these keys together with other keys of {} will return CROSSSLOT: MULTI/EXEC, WATCH, EVAL, "
         "FCALL, RENAME, COPY, LMOVE, SMOVE, MSET, BLPOP, XREAD, SUNION, ZUNIONSTORE, SORT and the like. MGET, DEL and "
@@ -74,6 +92,9 @@ class KeyMoveConsequences {
     lines_.emplace_back(is_compound(move_.source) == is_compound(move_.target)
                             ? "A SCAN that is under way at the switch may return keys twice."
                             : "A SCAN that is under way at the switch may miss keys with a hash tag.");
+  }
+
+  void add_loss_of_order() {
     const auto has_order = [](Sharding kind) { return kind == Sharding::kRange || kind == Sharding::kCompound; };
     if (has_order(source_.sharding) && source_.sharding != target_.sharding && target_.sharding != Sharding::kRange)
       lines_.emplace_back(has_order(target_.sharding) ? "CAIRN.RANGE will work only within one hash tag."
@@ -81,20 +102,29 @@ class KeyMoveConsequences {
   }
 
   void add_users_who_lose_keys() {
-    constexpr size_t kNamesMax = 10;
-    const auto loses_keys = [this](const acl::Selector& selector) {
-      return selector.allows_database(source_.number) && !selector.allows_database(target_.number);
-    };
-    std::vector<std::string> names;
-    for (const auto& [name, user] : node_.users().table()->users()) {
-      if (std::ranges::any_of(user->selectors, loses_keys)) names.push_back(sharding::quoted(name));
-    }
+    if (directory_.level() >= kRuleUpkeepLevel && is_default(move_.source)) return;
+    const std::string names = names_of_users_with_only(node_, source_.number, target_.number);
     if (names.empty()) return;
-    const size_t more = names.size() - std::min(names.size(), kNamesMax);
-    names.resize(names.size() - more);
-    lines_.push_back(fmt::format("These users will lose the keys, unless you add {} to their db= rules first: {}{}.",
-                                 target_.number, fmt::join(names, ", "),
-                                 more != 0 ? fmt::format(" and {} more", more) : ""));
+    lines_.push_back(fmt::format("These users will lose the keys, unless you add {} to their db= rules first: {}.",
+                                 target_.number, names));
+  }
+
+  // The request may have named none of them, and then they come from the source.
+  void add_settings() {
+    lines_.push_back(
+        fmt::format("Keyspace {} gets the number {}, the consensus {}, the durability {} and the eviction {}.",
+                    target_.name, target_.number, to_string(target_.replication.protocol),
+                    to_string(target_.replication.gate.value_or(AckGate()).mode), to_string(target_.limit.policy)));
+  }
+
+  void add_division_of_limit() {
+    const uint64_t before = source_.limit.max_bytes, own = target_.limit.max_bytes;
+    if (before == 0) return;
+    if (own == 0) return lines_.push_back("The keys will have no size limit, so none of them is evicted.");
+    lines_.push_back(
+        fmt::format("Keyspace {0} keeps its limit of {1}, so both together may take {2}. Lower it after the job with "
+                    "`cairnd keyspace set {0} --max-bytes`.",
+                    source_name_, size_text(before), size_text(before + own)));
   }
 
   void add_weaker_guarantees() {
@@ -150,7 +180,9 @@ class KeyMoveConsequences {
   }
 
   void add_backups() {
-    lines_.emplace_back("Backups, restores and exports cannot begin while the job runs.");
+    lines_.emplace_back(directory_.level() >= kRuleUpkeepLevel
+                            ? "Restores cannot begin while the job runs, nor backups and exports from its switch on."
+                            : "Backups, restores and exports cannot begin while the job runs.");
     if (BackupCatalog::of(directory_).good_ms() != 0)
       lines_.push_back(
           fmt::format("A backup follows the job. An earlier one can be restored into a new cluster, or here {}.",
@@ -169,13 +201,29 @@ class KeyMoveConsequences {
 
 }  // namespace
 
-void begin_key_move(const AdminSources& sources, const KeyspaceRecord& wanted, bool converts,
+std::string names_of_users_with_only(const NodeAdmin& node, uint32_t allowed, uint32_t denied) {
+  constexpr size_t kNamesMax = 10;
+  const auto is_affected = [&](const acl::Selector& selector) {
+    return selector.allows_database(allowed) && !selector.allows_database(denied);
+  };
+  std::vector<std::string> names;
+  for (const auto& [name, user] : node.users().table()->users()) {
+    if (std::ranges::any_of(user->selectors, is_affected)) names.push_back(sharding::quoted(name));
+  }
+  const size_t more = names.size() - std::min(names.size(), kNamesMax);
+  names.resize(names.size() - more);
+  return fmt::format("{}{}", fmt::join(names, ", "), more != 0 ? fmt::format(" and {} more", more) : "");
+}
+
+void begin_key_move(const AdminSources& sources, const KeyspaceRecord& wanted, KeyMoveKind kind,
                     const nlohmann::json& body, bool dry_run, const AdminDone& done) {
   NodeAdmin& node = *sources.node;
-  const KeyMoveOrder order{converts, wanted.encode(), body.value("max_pause_ms", KeyMove::kUsualPauseMs)};
-  const Request request{.kind = Request::Kind::kBeginKeyMove,
-                        .serial = node.directory().key_moves().last_serial + 1,
-                        .text = order.encode()};
+  const KeyMoveOrder order{kind != KeyMoveKind::kPrefixMove, wanted.encode(),
+                           body.value("max_pause_ms", KeyMove::kUsualPauseMs)};
+  const Request request{
+      .kind = kind == KeyMoveKind::kRuleRemoval ? Request::Kind::kRemovePrefixes : Request::Kind::kBeginKeyMove,
+      .serial = node.directory().key_moves().last_serial + 1,
+      .text = order.encode()};
   // The answer describes the move, so this node plans it too.
   const Result<DirectoryChange> plan = node.plan_request_without_applying(request);
   if (!plan) return done(grant_of(plan_result_to_resp_reply(plan), "/v1/keyspaces"));

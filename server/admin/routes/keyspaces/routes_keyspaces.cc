@@ -13,8 +13,10 @@
 #include "server/admin/routes/keyspaces/feed_choice.h"
 #include "server/admin/routes/keyspaces/key_move_calls.h"
 #include "server/admin/routes/keyspaces/keyspace_mistakes.h"
+#include "server/admin/routes/keyspaces/routes_rule_upkeep.h"
 #include "server/backup/job/backup_service.h"
 #include "server/cluster/backups/backup_catalog.h"
+#include "server/cluster/backups/restore_conflicts.h"
 #include "server/cluster/planner/feed_grants.h"
 #include "server/cluster/planner/planner_facts.h"
 #include "server/cluster/state/key_move.h"
@@ -49,8 +51,11 @@ json keyspace_facts_json(std::string_view name, const KeyspaceFacts& facts,
                          const WriteBlock* block = nullptr) {
   const bool names_zones = !leader_zones.empty() && leader_zones == facts.chosen.leader_zones;
   const auto origin = [](const auto& choice) { return choice ? "keyspace" : "configuration"; };
-  json active = json::array(), pending = json::array();
-  for (const PrefixRule& rule : facts.chosen.rules) (rule.active() ? active : pending).push_back(rule.prefix);
+  json active = json::array(), pending = json::array(), unconfirmed = json::array();
+  for (const PrefixRule& rule : facts.chosen.rules) {
+    (rule.active() ? active : pending).push_back(rule.prefix);
+    if (!rule.is_confirmed) unconfirmed.push_back(rule.prefix);
+  }
   const Replication& replication = facts.chosen.replication;
   const AckGate gate = replication.gate.value_or(AckGate());
   const auto chosen = [](uint64_t number) { return number != 0 ? json(number) : json(nullptr); };
@@ -62,6 +67,7 @@ json keyspace_facts_json(std::string_view name, const KeyspaceFacts& facts,
           {"number", facts.chosen.number != 0 || name == "default" ? json(facts.chosen.number) : json(nullptr)},
           {"prefixes", active},
           {"pending_prefixes", pending},
+          {"unconfirmed_prefixes", unconfirmed},
           {"consensus", facts.consensus},
           {"sharding", to_string(facts.sharding)},
           {"replication_factor", facts.replication_factor},
@@ -354,12 +360,53 @@ void convert_keyspace(const AdminSources& s, const std::string& name, const json
   wanted.replication.protocol = present.replication.protocol;
   apply_sharding_json(body, wanted);
   apply_keyspace_settings_json(body, wanted);
-  begin_key_move(s, wanted, true, body, dry_run, done);
+  begin_key_move(s, wanted, KeyMoveKind::kConversion, body, dry_run, done);
+}
+
+// The keyspace from which a new one is to take its keys. None: no keys move, or the planner refuses the move.
+std::optional<KeyspaceId> source_of_moving_keys(const Directory& directory, const json& body) {
+  KeyspaceRecord named;
+  apply_keyspace_settings_json(body, named);
+  if (!body.value("move_keys", false) || named.rules.empty() || is_convergent(named.replication.protocol))
+    return std::nullopt;
+  const KeyspaceId source = keyspace_of_prefix(directory, named.rules.front().prefix);
+  return consensus::is_convergent(source) ? std::nullopt : std::optional(source);
+}
+
+// Moved keys keep the settings that the request does not name. Otherwise a cache would begin to fill the disks, or
+// writes would become less durable. A setting is left out if the request names one with which it may conflict. The
+// planner adds the replication factor and the leader zones.
+KeyspaceRecord settings_that_move_with_keys(const KeyspaceRecord& source, const json& body) {
+  KeyspaceRecord kept{.strategy = source.strategy, .compression = source.compression};
+  kept.window_ms = source.window_ms;
+  kept.retention_ms = source.retention_ms;
+  if (!body.contains("retention")) kept.limit.policy = source.limit.policy;
+  if (!body.contains("durability")) kept.replication.gate = source.replication.gate;
+  kept.replication.protocol = source.replication.protocol;
+  if (!body.contains("consensus") && !body.contains("replication_factor"))
+    kept.replication.write_quorum = source.replication.write_quorum;
+  return kept;
+}
+
+// A copy of the limit would double the space that the cache may take, and only the operator knows how to divide it.
+AdminReply undivided_limit_reply(const Directory& directory, KeyspaceId source) {
+  const KeyspaceRecord& record = directory.keyspace(source);
+  return conflict_reply(
+      fmt::format("keyspace {} has a size limit of {}, so the moved keys need one too",
+                  is_default(source) ? "default" : record.name, size_text(record.limit.max_bytes)),
+      "max_bytes",
+      "Choose their share with --max-bytes. With `--max-bytes default`, or null in the API, they have no limit.");
 }
 
 void create_keyspace(const AdminSources& s, const json& body, bool dry_run, const AdminDone& done) {
   if (auto mistake = invalid_duration_reply(body)) return done(std::move(*mistake));
   KeyspaceRecord record;
+  if (const std::optional<KeyspaceId> source = source_of_moving_keys(s.node->directory(), body)) {
+    const KeyspaceRecord& present = s.node->directory().keyspace(*source);
+    if (present.limit.max_bytes != 0 && !body.contains("max_bytes"))
+      return done(undivided_limit_reply(s.node->directory(), *source));
+    record = settings_that_move_with_keys(present, body);
+  }
   record.name = body.at("name").get<std::string>();
   record.number = body.value("number", 0U);
   record.ranges = body.value("ranges", 0U);
@@ -367,7 +414,7 @@ void create_keyspace(const AdminSources& s, const json& body, bool dry_run, cons
   apply_keyspace_settings_json(body, record);
   if (const auto mistake = check_new_keyspace_settings(record, s.node->directory())) return done(mistake->reply());
   if (auto refusal = unknown_zone_reply(s.node->directory(), record.leader_zones)) return done(std::move(*refusal));
-  if (body.value("move_keys", false)) return begin_key_move(s, record, false, body, dry_run, done);
+  if (body.value("move_keys", false)) return begin_key_move(s, record, KeyMoveKind::kPrefixMove, body, dry_run, done);
   std::make_shared<KeyspaceCall>(s, Request::Kind::kCreateKeyspace, std::move(record), dry_run, done)->start();
 }
 
@@ -450,8 +497,9 @@ void change_keyspace(const AdminSources& s, const std::string& name, const json&
   apply_keyspace_settings_json(body, record);
   for (const PrefixRule& rule : s.node->directory().keyspace(*id).rules) {
     if (!body.contains("prefixes") || std::ranges::count(record.rules, rule.prefix, &PrefixRule::prefix) > 0) continue;
-    return done(conflict_reply(fmt::format("the prefix {} is left out", sharding::quoted(rule.prefix)), "prefixes",
-                               "A rule stays as long as its keyspace. Name the present prefixes and the new ones."));
+    return done(conflict_reply(
+        fmt::format("the prefix {} is left out", sharding::quoted(rule.prefix)), "prefixes",
+        "Name the present prefixes and the new ones. `cairnd keyspace remove-prefix` removes a rule without keys."));
   }
   std::make_shared<KeyspaceCall>(s, Request::Kind::kChangeKeyspace, std::move(record), dry_run, done)->start();
 }
@@ -630,6 +678,7 @@ void add_keyspace_routes(RouteTable& table, const AdminSources& sources) {
                    .run = [&s](const CallPointer& call, const AdminDone& done) {
                      convert_keyspace(s, *call->text("name"), call->body, is_dry_run(*call), done);
                    }});
+  add_rule_upkeep_routes(table, sources);
   table.push_back(
       {.method = "DELETE",
        .path = "/v1/keyspaces/{name}",
