@@ -60,16 +60,6 @@ class KeyMoveConsequences {
 
  private:
   void add_effects_of_new_rule() {
-    if (directory_.level() < kRuleUpkeepLevel) return add_effects_of_rule_before_upgrade();
-    lines_.emplace_back(
-        "The keys stay part of database 0, with its transactions, scripts, listings and notifications. FLUSHDB there "
-        "deletes them too.");
-    lines_.emplace_back(
-        "In database 0, DBSIZE will have to scan these keys, and FLUSHDB cannot be queued in MULTI. TS.CREATERULE "
-        "between one of them and another key will return CROSSSLOT.");
-  }
-
-  void add_effects_of_rule_before_upgrade() {
     lines_.push_back(fmt::format(
         "A command that uses these keys together with other keys of {} will return CROSSSLOT: MULTI/EXEC, WATCH, EVAL, "
         "FCALL, RENAME, COPY, LMOVE, SMOVE, MSET, BLPOP, XREAD, SUNION, ZUNIONSTORE, SORT and the like. MGET, DEL and "
@@ -102,7 +92,6 @@ class KeyMoveConsequences {
   }
 
   void add_users_who_lose_keys() {
-    if (directory_.level() >= kRuleUpkeepLevel && is_default(move_.source)) return;
     const std::string names = names_of_users_with_only(node_, source_.number, target_.number);
     if (names.empty()) return;
     lines_.push_back(fmt::format("These users will lose the keys, unless you add {} to their db= rules first: {}.",

@@ -1,7 +1,6 @@
 #include "server/admin/routes/keyspaces/routes_rule_upkeep.h"
 
 #include <fmt/format.h>
-#include <fmt/ranges.h>
 
 #include "server/admin/routes/keyspaces/key_move_calls.h"
 #include "server/cluster/planner/grants.h"
@@ -29,21 +28,6 @@ std::vector<std::string> consequences_of_renumbering(const NodeAdmin& node, cons
         fmt::format("These users will lose {} from their db= rules, and need {} to select the keyspace: {}.",
                     before.number, after.number, names));
   }
-  return lines;
-}
-
-std::vector<std::string> consequences_of_confirming(const NodeAdmin& node, const KeyspaceRecord& before,
-                                                    const KeyspaceRecord& /*after*/) {
-  std::vector<std::string> prefixes;
-  for (const PrefixRule& rule : before.rules) {
-    if (!rule.is_confirmed) prefixes.push_back(sharding::quoted(rule.prefix));
-  }
-  if (prefixes.empty()) return {"Nothing changes, because all its rules are confirmed already."};
-  std::vector<std::string> lines{
-      fmt::format("FLUSHDB in database 0 will also delete the keys with the prefix {}.", fmt::join(prefixes, " or ")),
-      "Their keyspace notifications will arrive on the channels of database 0."};
-  if (const std::string names = names_of_users_with_only(node, 0, before.number); !names.empty())
-    lines.push_back(fmt::format("These users will reach the keys, as far as their key patterns allow: {}.", names));
   return lines;
 }
 
@@ -91,20 +75,6 @@ void add_rule_upkeep_routes(RouteTable& table, const AdminSources& sources) {
                      change_with_consequences(sources, Request::Kind::kRenumberKeyspace, wanted,
                                               consequences_of_renumbering, is_dry_run(*call), done);
                    }});
-  table.push_back(
-      {.method = "POST",
-       .path = "/v1/keyspaces/{name}/confirm-prefixes",
-       .id = "confirmPrefixes",
-       .summary = "Lets FLUSHDB and the users of database 0 reach the keys of prefix rules from before level 34",
-       .access = Access::kAdmin,
-       .parameters = {name, dry_run_parameter()},
-       .body = {},
-       .answers = answers,
-       .run = [&sources](const CallPointer& call, const AdminDone& done) {
-         change_with_consequences(sources, Request::Kind::kConfirmPrefixes,
-                                  {.strategy = {}, .name = *call->text("name")}, consequences_of_confirming,
-                                  is_dry_run(*call), done);
-       }});
   table.push_back(
       {.method = "POST",
        .path = "/v1/keyspaces/{name}/remove-prefixes",
