@@ -43,10 +43,14 @@ class StreamedCopies {
   bool has_underestimated_source() const {
     return small_source_ != nullptr && !small_source_->fetched.within(small_max_);
   }
-  // Whether a copy writes this row, or rows under this prefix.
-  bool overlaps(std::string_view rows) const {
-    return std::ranges::any_of(
-        copies_, [rows](const RowCopy& copy) { return rows.starts_with(copy.to) || copy.to.starts_with(rows); });
+  // A later command uses this row, or rows under this prefix. True: a copy writes them, so the run does not count.
+  bool give_up_if_touched(std::string_view rows) {
+    const auto overlaps = [rows](const RowCopy& copy) {
+      return rows.starts_with(copy.to) || copy.to.starts_with(rows);
+    };
+    if (std::ranges::none_of(copies_, overlaps)) return false;
+    give_up();
+    return true;
   }
   void give_up() { is_given_up_ = true; }  // Later runs make their copies by themselves.
 

@@ -33,6 +33,10 @@ constexpr size_t kCopiedInMemoryMax = 16U << 20;
 constexpr size_t kCommandsBetweenClocks = 64;
 bool is_quick(const CommandSpec& spec) { return (spec.flags & kFast) != 0 || spec.name == "SET"; }
 
+WorkBudget make_work_budget(const Loop* loop, const ReplicaOptions& options) {
+  return loop != nullptr ? WorkBudget(options.work_here_max) : WorkBudget();
+}
+
 // Returns the key that a keyspace notification is about.
 std::string_view key_of_event(const Notice& event) {
   const std::string_view channel = event.name;
@@ -108,15 +112,11 @@ void TransactionEvaluator::create_coroutine_for_next_run(Coroutines& coroutines)
   });
 }
 
-WorkBudget TransactionEvaluator::make_work_budget() const {
-  return loop_ != nullptr ? WorkBudget(facts_.options.work_here_max) : WorkBudget();
-}
-
 TransactionEvaluator::Result TransactionEvaluator::start_or_resume_run(Time time, const Loop* loop, FetchAtOnce fetch) {
   fetch_at_once_ = coroutine_ ? FetchAtOnce() : std::move(fetch);
   given_ = time;
   loop_ = loop;
-  work = make_work_budget();
+  work = make_work_budget(loop_, facts_.options);
   script_time_.restart();
   checks_ = 0;
   is_too_long_together_ = false;
@@ -212,7 +212,7 @@ TransactionEvaluator::Result TransactionEvaluator::run_commands() {
       const bool is_due = i % kCommandsBetweenClocks == 0 || !is_quick(*commands_[i - 1].spec());
       is_too_long_together_ = is_due && loop_->processor_time() > cpu_end_;
       if (is_too_long_together_) return Result::kTooLong;
-      work = make_work_budget();
+      work = make_work_budget(loop_, facts_.options);
     }
     if (refusals_[i] == Refusal::kByIndex) store_refusal_under_token(i);
     if (refusals_[i] != Refusal::kNone) continue;
@@ -301,16 +301,12 @@ bool TransactionEvaluator::split_effects_by_range() {
 bool TransactionEvaluator::try_to_stream(std::span<const RowCopy> copies) {
   const TransactionReadCache::Key* source = find_or_fetch_key_of_row(copies.front().from);
   const TransactionReadCache::Key* target = find_or_fetch_key_of_row(copies.front().to);
-  if (run_again_if_streamed(copies.front().from)) return false;
+  if (streamed_.give_up_if_touched(copies.front().from)) {
+    outdated_ = true;
+    return false;
+  }
   return level >= kStagedEffectsLevel && source != nullptr && target != nullptr &&
          streamed_.try_to_add(copies, *source, *target);
-}
-
-// True: a later command uses the elements of a key that was renamed, and the run does not have them.
-bool TransactionEvaluator::run_again_if_streamed(std::string_view rows) {
-  if (!streamed_.overlaps(rows)) return false;
-  streamed_.give_up();
-  return outdated_ = true;
 }
 
 TransactionReadCache::Key* TransactionEvaluator::find_or_fetch_key_of_row(std::string_view row_key) {
@@ -325,7 +321,10 @@ TransactionEvaluator::Part* TransactionEvaluator::range_part_for_row(std::string
 }
 
 RowResult TransactionEvaluator::get(std::string_view row_key) {
-  if (run_again_if_streamed(row_key)) return {RowState::kNeedsRows, {}};
+  if (streamed_.give_up_if_touched(row_key)) {
+    outdated_ = true;
+    return {RowState::kNeedsRows, {}};
+  }
   if (const Overlay::Row* own = own_->find_latest_write(row_key))
     return {own->deleted ? RowState::kAbsent : RowState::kFound, own->value};
   RowResult row = rows_.get_or_mark_for_fetch(row_key);
@@ -334,7 +333,10 @@ RowResult TransactionEvaluator::get(std::string_view row_key) {
 }
 
 RowState TransactionEvaluator::page(const storage::RowPage& page, const RowVisit& visit, PageEnd& end) {
-  if (run_again_if_streamed(page.prefix)) return RowState::kNeedsRows;
+  if (streamed_.give_up_if_touched(page.prefix)) {
+    outdated_ = true;
+    return RowState::kNeedsRows;
+  }
   uint64_t batch = 0;
   return PendingRows(own_->sorted_rows(), page, work).merge(visit, end, batch, [&](const RowVisit& merged) {
     // If the page itself is missing, no row was visited. Otherwise the visitor has missed some other row.
@@ -384,7 +386,7 @@ bool TransactionEvaluator::has_marks(std::string_view key_prefix) const {
 
 bool TransactionEvaluator::track_write_and_check_key_known(std::string_view row_key, bool is_prefix) {
   if (index_updater_) index_updater_->track_key_of_written_row(row_key, is_prefix);
-  (void)run_again_if_streamed(row_key);
+  outdated_ = streamed_.give_up_if_touched(row_key) || outdated_;
   TransactionReadCache::Key* key = find_or_fetch_key_of_row(row_key);
   if (key != nullptr && (is_prefix || row_key.size() > key->prefix.size() + 1)) key->has_written_rows = true;
   return key != nullptr;
@@ -458,7 +460,7 @@ bool TransactionEvaluator::script_may_go_on() {
   if (loop_ == nullptr) return true;
   const bool has_time_left = script_time_.has_time_left(*loop_);
   if (!coroutine_ || work.exceeded()) return has_time_left;
-  work = make_work_budget();
+  work = make_work_budget(loop_, facts_.options);
   if (!has_time_left || ++checks_ * kWorkOfCheck > facts_.options.work_here_max) suspend_coroutine(Result::kTooLong);
   return !cancelled_;
 }

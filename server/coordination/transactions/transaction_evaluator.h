@@ -113,9 +113,7 @@ class TransactionEvaluator final : private RowView, private RemoteKeys {
   Result run_commands();
   void store_refusal_under_token(size_t command);
   bool split_effects_by_range();
-  bool run_again_if_streamed(std::string_view rows);
   bool must_run_again() const { return rows_.misses() > 0 || outdated_; }
-  WorkBudget make_work_budget() const;
   void suspend_coroutine(Result reason);
   bool await_missing_rows();  // True: rows were missing, and have come.
   bool fetch_missing_rows_at_once();

@@ -21,6 +21,38 @@
 namespace cairn::server {
 namespace {
 
+// Lists the first few users with a selector that allows the database `allowed`, but not `denied`. Empty: there is none.
+std::string names_of_users_with_only(const NodeAdmin& node, uint32_t allowed, uint32_t denied) {
+  constexpr size_t kNamesMax = 10;
+  const auto is_affected = [&](const acl::Selector& selector) {
+    return selector.allows_database(allowed) && !selector.allows_database(denied);
+  };
+  std::vector<std::string> names;
+  for (const auto& [name, user] : node.users().table()->users()) {
+    if (std::ranges::any_of(user->selectors, is_affected)) names.push_back(sharding::quoted(name));
+  }
+  const size_t more = names.size() - std::min(names.size(), kNamesMax);
+  names.resize(names.size() - more);
+  return fmt::format("{}{}", fmt::join(names, ", "), more != 0 ? fmt::format(" and {} more", more) : "");
+}
+
+std::vector<std::string> consequences_of_renumbering(const NodeAdmin& node, const KeyspaceRecord& before,
+                                                     const KeyspaceRecord& after) {
+  std::vector<std::string> lines{
+      fmt::format("Database {0} will be empty, also for connections that have selected it. All keys that were written "
+                  "after SELECT {0} stay in the keyspace, and need SELECT {1}.",
+                  before.number, after.number),
+      fmt::format("Keyspace notifications and exports that name database {} will name database {}.", before.number,
+                  after.number)};
+  if (!before.rules.empty()) lines.emplace_back("Applications that reach the keys by their prefix need no change.");
+  if (const std::string names = names_of_users_with_only(node, before.number, after.number); !names.empty()) {
+    lines.push_back(
+        fmt::format("These users will lose {} from their db= rules, and need {} to select the keyspace: {}.",
+                    before.number, after.number, names));
+  }
+  return lines;
+}
+
 // Lists what a key move changes for the application and the operator, one sentence each.
 class KeyMoveConsequences {
  public:
@@ -190,20 +222,6 @@ class KeyMoveConsequences {
 
 }  // namespace
 
-std::string names_of_users_with_only(const NodeAdmin& node, uint32_t allowed, uint32_t denied) {
-  constexpr size_t kNamesMax = 10;
-  const auto is_affected = [&](const acl::Selector& selector) {
-    return selector.allows_database(allowed) && !selector.allows_database(denied);
-  };
-  std::vector<std::string> names;
-  for (const auto& [name, user] : node.users().table()->users()) {
-    if (std::ranges::any_of(user->selectors, is_affected)) names.push_back(sharding::quoted(name));
-  }
-  const size_t more = names.size() - std::min(names.size(), kNamesMax);
-  names.resize(names.size() - more);
-  return fmt::format("{}{}", fmt::join(names, ", "), more != 0 ? fmt::format(" and {} more", more) : "");
-}
-
 void begin_key_move(const AdminSources& sources, const KeyspaceRecord& wanted, KeyMoveKind kind,
                     const nlohmann::json& body, bool dry_run, const AdminDone& done) {
   NodeAdmin& node = *sources.node;
@@ -224,6 +242,32 @@ void begin_key_move(const AdminSources& sources, const KeyspaceRecord& wanted, K
       request, false, [answer = std::move(answer), serial = request.serial, done](const std::string& reply) {
         done(reply.starts_with('+') ? accepted_reply(answer, key_move_job_id(serial)) : grant_of(reply, "/v1/jobs"));
       });
+}
+
+void begin_removal_of_rules(const AdminSources& sources, const std::string& keyspace, const nlohmann::json& body,
+                            bool dry_run, const AdminDone& done) {
+  KeyspaceRecord wanted{.strategy = {}, .name = keyspace};
+  for (const nlohmann::json& prefix : body.at("prefixes")) wanted.rules.push_back({prefix.get<std::string>()});
+  begin_key_move(sources, wanted, KeyMoveKind::kRuleRemoval, body, dry_run, done);
+}
+
+// The answer describes the change, so this node plans it too.
+void renumber_keyspace(const AdminSources& sources, const std::string& keyspace, const nlohmann::json& body,
+                       bool dry_run, const AdminDone& done) {
+  NodeAdmin& node = *sources.node;
+  const KeyspaceRecord wanted{.strategy = {}, .name = keyspace, .number = body.value("number", 0U)};
+  const Request request{.kind = Request::Kind::kRenumberKeyspace, .text = wanted.encode()};
+  const Result<DirectoryChange> plan = node.plan_request_without_applying(request);
+  if (!plan) return done(grant_of(plan_result_to_resp_reply(plan), "/v1/keyspaces"));
+  const auto& [id, after] = *plan->keyspaces.begin();
+  const nlohmann::json consequences =
+      consequences_of_renumbering(node, node.directory().keyspace(id), after.value_or(KeyspaceRecord()));
+  node.submit_operator_request(request, dry_run, [&node, dry_run, consequences, done](const std::string& reply) {
+    if (!reply.starts_with('+')) return done(grant_of(reply, "/v1/keyspaces"));
+    const AdminReply answer = json_reply(
+        {{"dry_run", dry_run}, {"effect", reply.substr(1, reply.find('\r') - 1)}, {"consequences", consequences}});
+    dry_run ? done(answer) : node.await_prefix_rules([answer, done] { done(answer); });
+  });
 }
 
 }  // namespace cairn::server

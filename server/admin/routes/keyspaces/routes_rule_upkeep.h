@@ -1,4 +1,4 @@
-// The routes that adapt an existing keyspace to its prefix rules. Each says beforehand what it will change.
+// The routes that renumber a keyspace and remove its prefix rules. Each says beforehand what it will change.
 #pragma once
 
 #include "server/admin/admin_api.h"

@@ -39,9 +39,9 @@ struct RuleDirectory {
       REQUIRE(directory.apply(keyspace_row_key(id), record.value_or(KeyspaceRecord()).encode()));
     return {};
   }
-  const KeyspaceRecord& create(const std::string& name, uint32_t number, std::vector<PrefixRule> rules = {}) {
+  const KeyspaceRecord& create(const std::string& name, uint32_t number, const std::vector<PrefixRule>& rules = {}) {
     REQUIRE(ask(Request::Kind::kCreateKeyspace,
-                {.strategy = {}, .name = name, .number = number, .ranges = 1, .rules = std::move(rules)})
+                {.strategy = {}, .name = name, .number = number, .ranges = 1, .rules = rules})
                 .empty());
     return named(name);
   }
