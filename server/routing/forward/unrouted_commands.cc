@@ -4,8 +4,15 @@
 
 namespace cairn::server {
 
+// After a split, a command may return to its session and come here again, while later ones are waiting already.
 void UnroutedCommands::add(uint64_t session, const CommandCall& call, Instant deadline) {
-  queues_[session].commands.push_back({OwnedCommand(call), deadline});
+  std::deque<Command>& queue = queues_[session].commands;
+  const auto is_later = [&](const Command& other) {
+    const ReplyTarget& target = other.command.target();
+    return target.kind == ReplyTarget::Kind::kSession && target.kind == call.target.kind &&
+           target.sequence > call.target.sequence;
+  };
+  queue.insert(std::find_if_not(queue.rbegin(), queue.rend(), is_later).base(), {OwnedCommand(call), deadline});
   ++size_;
 }
 

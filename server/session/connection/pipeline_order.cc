@@ -186,7 +186,9 @@ bool PipelineOrder::try_take_back(const OwnedCommand& command, bool has_moved) {
     moved_until_ = next_sequence();
   }
   const bool is_refused = failure_.refuses_sequence(replies_.command_of(sequence), *command.spec());
-  if (!is_refused && (sequence >= moved_until_ || is_first(sequence))) return false;
+  // Where a lane orders only keys, the command may have left before an earlier one was taken back.
+  const bool follows_queued = !queue_.empty() && queue_.front().target().sequence < sequence;
+  if (!is_refused && !follows_queued && (sequence >= moved_until_ || is_first(sequence))) return false;
   insert(command);
   return true;
 }

@@ -122,6 +122,16 @@ void answer(Forwarding& forwarding, const std::string& frame, ForwardReplyFrame 
 const ForwardReplyFrame kOkFrame{0, ForwardReplyFrame::Status::kReply, {}, "+ok"};
 const ForwardReplyFrame kRefused{0, ForwardReplyFrame::Status::kRefused, {}, {}};
 
+TEST_CASE("a command that comes back from its session waits before the later commands of its connection") {
+  UnroutedCommands waiting;
+  const std::array<std::string_view, 2> argv{"GET", "k"};
+  for (const uint64_t sequence : {13U, 14U, 10U, 11U, 15U})
+    waiting.add(1, {find_command("GET"), argv, {}, 2, {{ReplyTarget::Kind::kSession, {}, 1, sequence}}}, kNever);
+  std::vector<uint64_t> order;
+  for (const ReplyTarget& target : waiting.take_all()) order.push_back(target.sequence);
+  CHECK(order == std::vector<uint64_t>{10, 11, 13, 14, 15});
+}
+
 }  // namespace
 
 TEST_CASE("a reply that brings the next command of its connection keeps the order") {
