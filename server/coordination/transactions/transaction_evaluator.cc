@@ -27,7 +27,12 @@ constexpr size_t kCostOfKeyHere = 4;
 constexpr uint64_t kKeysThatFitMin = 100'000;  // Even on a small node, guessing must find many keys in one run.
 constexpr uint64_t kWorkOfCheck = 16;  // A script does about this many units between two calls of script_may_go_on().
 
-constexpr size_t kCopiedInMemoryMax = 16U << 20;
+// A streamed key exists twice for a while, which would make a cache evict other keys. So a cache streams only what
+// does not fit into one entry.
+RowView::Effects largest_copy_in_memory(RowView::Effects entry_max, const CacheState& cache) {
+  constexpr size_t kUsualBytesMax = 16U << 20;
+  return {cache.limited ? entry_max.bytes : kUsualBytesMax, entry_max.count};
+}
 
 // Reading the CPU time is a system call, which costs as much as a quick command.
 constexpr size_t kCommandsBetweenClocks = 64;
@@ -85,7 +90,7 @@ TransactionEvaluator::TransactionEvaluator(std::vector<OwnedCommand> commands, F
       replies_(commands_.size()),
       refusals_(commands_.size()),
       script_calls_(commands_.size()),
-      streamed_({kCopiedInMemoryMax, effects_limit_per_range().count}) {
+      streamed_(largest_copy_in_memory(effects_limit_per_range(), facts_.retention.cache)) {
   if (catalog != nullptr &&
       (catalog->has_index_with_scope(search::Scope::kGlobal) || catalog->has_index_with_scope(search::Scope::kAsync)))
     index_updater_.emplace(static_cast<RowView&>(*this));
@@ -273,14 +278,18 @@ bool TransactionEvaluator::split_effects_by_range() {
   }
   effects = {};
   const Effects entry_max = effects_limit_per_range();
+  // Only one range takes staged rows, and a streamed key might have fitted into an entry.
+  bool streams_well = true;
   for (size_t share = 0; share < parts_.size() && level >= kStagedEffectsLevel; ++share) {
     Part& part = parts_[share];
     const auto copies = streamed_.go_to(share) ? std::span(streamed_.copies()) : std::span<const RowCopy>();
     if (copies.empty() && Effects{part.effects.bytes().size(), part.effects.count()}.within(entry_max)) continue;
     part.staged = StagedEffects::take_from(part.effects, copies, entry_max, rows_);
-    if (part.staged || copies.empty()) continue;
+    streams_well = streams_well && part.staged && !copies.empty();
+  }
+  if (!streams_well && !streamed_.copies().empty()) {
     streamed_.give_up();
-    for (Part& any : parts_) any = {.version_counter = any.version_counter};
+    for (Part& part : parts_) part = {.version_counter = part.version_counter};
     return false;
   }
   const bool events_together = has_cross_range_rename(notices, rows_);

@@ -86,6 +86,23 @@ TEST_CASE_METHOD(SetAboveEntry, "later commands of a transaction see the element
   audited_rows();
 }
 
+TEST_CASE_METHOD(SetAboveEntry, "a copy that fits into an entry is not streamed if another range needs the pieces") {
+  Session& session = client(*nodes[0]);
+  REQUIRE(range_of("c") != range_of("d"));
+  REQUIRE(range_of("d") != range_of("b"));
+  Words sorted{"ZADD", "c"};
+  for (int i = 0; i < 40; ++i)
+    sorted.insert(sorted.end(), {std::to_string(i), std::string(100, 'm') + std::to_string(i)});
+  REQUIRE(ask(session, sorted) == ":40\r\n");
+  // These pages are fetched besides the rows of the copy, so the key seems larger than it is.
+  const std::string script =
+      "for i = 1, 5 do redis.call('ZRANGE', 'c', 0, -i) end "
+      "redis.call('RENAME', 'c', 'd') return redis.call('RENAME', 'a', 'b')";
+  CHECK(ask(session, {"EVAL", script, "4", "a", "b", "c", "d"}) == "+OK\r\n");
+  CHECK(ask(session, {"ZCARD", "d"}) == ":40\r\n");
+  CHECK(std::ranges::count(ask(session, {"SMEMBERS", "b"}), '$') == 3001);
+}
+
 TEST_CASE("RENAME brings a key into another range that does not fit into the coordinator's memory") {
   test::TestCluster c({.nodes = 1}, [](size_t /*node*/, NodeOptions& options) {
     options.replication_factor = 1;
