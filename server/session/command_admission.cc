@@ -240,6 +240,9 @@ auto CommandAdmission::recheck_held_command(const Barrier& held) -> Verdict {
 
 [[gnu::always_inline]] inline auto CommandAdmission::check_database_has_keyspace(const IncomingCommand& incoming)
     -> Verdict {
+  // A renumbering may have taken the keyspace away from the selected database.
+  if (moving_keys_.is_needed()) [[unlikely]]
+    moving_keys_.follow_switches([this](const Invocation& queued) { queue_again_without_reply(queued); });
   return lazy_keyspaces_.concern(*incoming.command.spec) ? ensure_keyspace_or_postpone(incoming) : kRun;
 }
 

@@ -94,6 +94,14 @@ bool has_merge_under_way(const Directory& directory, KeyspaceId keyspace) {
   });
 }
 
+// An old directory would let a flush miss a new index, or empty a keyspace that has given up its number. An eventually
+// consistent keyspace has no indexes, and must be flushable without a majority unless the status asks to renumber it.
+bool needs_current_directory(const Directory& directory, const CommandCall& flush) {
+  const KeyspaceId keyspace = flush.place.keyspace;
+  if (flush.spec->form == CommandForm::kAllKeyspaces || !consensus::is_convergent(keyspace)) return true;
+  return directory.keyspace(keyspace).number < kDatabases && !directory.keyspace(keyspace).rules.empty();
+}
+
 void tell_peers_of_cluster_scans(SessionHub& hub, uint32_t level, Instant now) {
   if (level < kWholeScansLevel) return;
   for (const Notice& notice : hub.scan_share.take_due_notices(now)) hub.peers->queue_notice({}, notice);
@@ -236,11 +244,7 @@ void CommandRouter::dispatch_all_ranges_command(const CommandCall& call, Instant
   const CommandCall bare{call.spec, {}, call.place, call.proto, call.target};
   const bool flushes = (call.spec->flags & kFlushes) != 0;
   const uint64_t import = flushes && call.argv.size() > 1 ? parse_import_number(call.argv[1]) : 0;
-  // The guard first catches up with the system range. Otherwise the flush would miss an index that is new to this node.
-  // An eventually consistent keyspace has no indexes, and must be flushable without a majority.
-  const bool may_have_indexes =
-      call.spec->form == CommandForm::kAllKeyspaces || !consensus::is_convergent(call.place.keyspace);
-  if (flushes && import == 0 && (may_have_indexes || flush_guard_.may_require_backup()))
+  if (flushes && import == 0 && (needs_current_directory(node_.directory, call) || flush_guard_.may_require_backup()))
     return flush_after_backup(bare);
   flush_or_count_keyspaces(bare, affected_keyspaces(call), deadline, false, import);
 }
@@ -309,9 +313,15 @@ void CommandRouter::flush_after_backup(const CommandCall& call) {
   const auto is_wanted = [this, id = call.target.id] {
     return hub_.find(id) != nullptr && !range_router_.forwarding().closed(id);
   };
+  const uint32_t number = node_.directory.keyspace(call.place.keyspace).number;
   flush_guard_.back_up_before_flush_if_needed(
-      {std::string(call.spec->name), needs_backup, keyspaces_now, is_wanted}, [this, call](std::string_view reply) {
+      {std::string(call.spec->name), needs_backup, keyspaces_now, is_wanted},
+      [this, call, number](std::string_view reply) {
         if (reply.starts_with('-')) return range_router_.deliver(call.target, reply);
+        if (call.spec->form != CommandForm::kAllKeyspaces && number < kDatabases &&
+            node_.directory.keyspace(call.place.keyspace).number >= kDatabases)
+          return range_router_.deliver(
+              call.target, "-TRYAGAIN the keyspace has got another number meanwhile; the command was not applied\r\n");
         // An import or a restore may have begun meanwhile.
         const std::vector<KeyspaceId> keyspaces = affected_keyspaces(call);
         if (std::ranges::any_of(keyspaces, [this](KeyspaceId id) { return hub_.keyspaces.imports.contains(id); }))

@@ -44,11 +44,13 @@ std::vector<std::string> consequences_of_renumbering(const NodeAdmin& node, cons
                   before.number, after.number),
       fmt::format("Keyspace notifications and exports that name database {} will name database {}.", before.number,
                   after.number)};
-  if (!before.rules.empty()) lines.emplace_back("Applications that reach the keys by their prefix need no change.");
-  if (const std::string names = names_of_users_with_only(node, before.number, after.number); !names.empty()) {
-    lines.push_back(
-        fmt::format("These users will lose {} from their db= rules, and need {} to select the keyspace: {}.",
-                    before.number, after.number, names));
+  const std::string names = names_of_users_with_only(node, before.number, after.number);
+  if (!names.empty()) {
+    lines.push_back(fmt::format(
+        "These users will lose the keys, also by their prefix, unless you add {} to their db= rules first: {}.",
+        after.number, names));
+  } else if (!before.rules.empty()) {
+    lines.emplace_back("Applications that reach the keys by their prefix need no change.");
   }
   return lines;
 }

@@ -137,6 +137,26 @@ TEST_CASE("a connection that has selected a number stays with it when its keyspa
   }
 }
 
+TEST_CASE("the old number of a keyspace takes writes at once, and a node that lags flushes nothing through it") {
+  RuledCluster cluster;
+  KeyspaceRecord record = cluster.pages;
+  record.number = 1;
+  record.replication.protocol = GENERATE(consensus::Protocol::kRaft, consensus::Protocol::kQuorum);
+  cluster.order(Request::Kind::kCreateKeyspace, record);
+  test::HarnessNode& home = *cluster.nodes[0];
+  Session &shop = cluster.client(home), &writer = cluster.client(home), &flusher = cluster.client(*cluster.nodes[2]);
+  REQUIRE(cluster.ask(shop, {"SET", "page:1", "x"}) == "+OK\r\n");
+  for (Session* session : {&writer, &flusher}) REQUIRE(cluster.ask(*session, {"SELECT", "1"}) == "+OK\r\n");
+  cluster.cut_off(*cluster.nodes[2]);
+  cluster.h.run_for(3 * kSecond);
+  cluster.order(Request::Kind::kRenumberKeyspace, {.strategy = {}, .name = "pages"});
+  RuledCluster::send(flusher, {{"FLUSHDB"}});
+  cluster.h.cut.clear();
+  CHECK_THAT(cluster.receive(flusher), Catch::StartsWith("-TRYAGAIN"));
+  CHECK(cluster.ask(shop, {"EXISTS", "page:1"}) == ":1\r\n");
+  CHECK(cluster.ask(writer, {"SET", "own", "1"}) == "+OK\r\n");
+}
+
 TEST_CASE("a prefix rule is removed only if it has no keys, and a node that misses that loses no write") {
   RuledCluster cluster;
   KeyspaceRecord record = cluster.pages;
