@@ -158,8 +158,8 @@ void RowFetch::take(const Place& place, Result<std::shared_ptr<const Block>> blo
   held.block = std::move(*block);
   if (held.life == tablet->life()) {
     BlockCache& cache = tablet->store().cache();
-    if (request_.is_read_ahead) {
-      cache.insert(place.first->cached(), place.second, held.block, BlockUse::kPoint);
+    if (stored && request_.is_read_ahead && cache.full()) {
+      cache.insert(place.first->cached(), place.second, *stored, BlockUse::kPoint);
     } else if (stored) {
       cache.offer(place.first->cached(), place.second, held.block, *stored);
     } else {
