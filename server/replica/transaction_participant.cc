@@ -102,8 +102,10 @@ void TransactionParticipant::begin() {
   begun_ = true;
   // The former leader's clock may be ahead, and its scripts may have seen any TIME within its last stamp.
   raise_script_time(replica_, replica_.clock.newest_ms() * 1000 + 999);
-  // Scripts that only read have left no stamp. The two milliseconds make up for the rounding of the clocks' reports.
-  raise_script_time(replica_, (replica_.loop.latest_peer_time_ms() + 2) * 1000);
+  // Scripts that only read have left no stamp. Reports of clocks are rounded, so a difference of one millisecond shows
+  // nothing, and a larger one gets two more. The microseconds stay, or ranges that begin together would share a TIME.
+  const uint64_t own_us = replica_.loop.wall_us(), peer_ms = replica_.loop.latest_peer_time_ms();
+  if (peer_ms > own_us / 1000 + 1) raise_script_time(replica_, (peer_ms + 2) * 1000 + own_us % 1000);
   if (CAIRN_PLANTED("serve-before-intents")) return;
   const Instant now = replica_.loop.now();
   for (const auto& [id, record] : replica_.intents.records()) {
