@@ -31,6 +31,9 @@ struct KeyspaceChoices {
   struct Rule {
     std::string prefix;
     KeyspaceId from, to;
+    // False for a rule from before level 34 that the operator has not confirmed. Such a rule promised that FLUSHDB and
+    // the users of `from` do not reach its keys.
+    bool is_confirmed = true;
   };
   // The fields of a global index that is not ASYNC.
   struct Published {

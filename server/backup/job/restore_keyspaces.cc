@@ -31,9 +31,10 @@ class RestoreKeyspaces : Restoration {
 
   // Builds the request for a prefix rule. Once the restore has fenced the keyspace, the request must carry the fence's
   // number.
-  Request rule_request(const std::string& prefix, KeyspaceId taker) const {
+  Request rule_request(const std::string& prefix, KeyspaceId saved, KeyspaceId taker) const {
     KeyspaceRecord record = live_.keyspace(taker);
-    record.rules = {{prefix}};
+    record.rules = saved_.keyspace(saved).rules;
+    std::erase_if(record.rules, [&](const PrefixRule& rule) { return rule.prefix != prefix; });
     const bool is_behind_fence = is_admitted() && live_.import_of(keyspace_of_prefix(live_, prefix)) != 0;
     return {
         .kind = Request::Kind::kChangeKeyspace, .serial = is_behind_fence ? own_fence() : 0, .text = record.encode()};
@@ -46,7 +47,7 @@ class RestoreKeyspaces : Restoration {
     for (const auto& [prefix, saved] : missing_rules()) {
       CAIRN_TRY(const KeyspaceId id, live_id(saved));
       const std::string what = "the prefix " + sharding::quoted(prefix);
-      const Request request = rule_request(prefix, id);
+      const Request request = rule_request(prefix, saved, id);
       waits = waits || stand_in(saved).has_value();
       Result<void> is_free;
       bool was_asked = removes_strays();  // Otherwise the check has just looked for strays.

@@ -195,6 +195,10 @@ Result<void> renumber_a_keyspace(const OperatorCall& call) {
   return run_explained_change(call, "/renumber", keyspace_request_from_options(call.input, true));
 }
 
+Result<void> confirm_prefixes_of_a_keyspace(const OperatorCall& call) {
+  return run_explained_change(call, "/confirm-prefixes", json());
+}
+
 // Shows what the job will change, asks for confirmation, begins the job, and waits for its end.
 Result<void> run_key_move(const OperatorCall& call, const std::string& path, json body) {
   if (call.input.has("--max-pause")) {
@@ -397,6 +401,9 @@ void add_keyspace_commands(CliTable& table) {
                 operator_command("keyspace renumber", "give a keyspace with a number from 1 to 15 one from 16 upward",
                                  {name, {"--number", "N", "for SELECT (the next one)"}, kDryRunOption, kYesOption},
                                  renumber_a_keyspace),
+                operator_command("keyspace confirm-prefixes",
+                                 "let FLUSHDB and users of database 0 reach the keys of old prefix rules",
+                                 {name, kDryRunOption, kYesOption}, confirm_prefixes_of_a_keyspace),
                 operator_command("keyspace remove-prefix", "remove a prefix rule that has no keys",
                                  {name,
                                   {"--prefix", "PREFIX", "of the rule; may be repeated", true, true},

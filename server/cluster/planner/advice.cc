@@ -422,6 +422,15 @@ std::vector<HealthMessage> prefix_rule_warnings(const Directory& directory) {
   if (directory.level() < kRuleUpkeepLevel) return warnings;
   for (const auto& [id, record] : directory.keyspaces()) {
     if (record.rules.empty()) continue;
+    if (const auto old = std::ranges::find(record.rules, false, &PrefixRule::is_confirmed); old != record.rules.end()) {
+      warnings.push_back(
+          {"prefix_unconfirmed", false,
+           fmt::format(
+               "the prefix rule {} of keyspace {} is from an earlier version, so FLUSHDB in database 0 is refused",
+               sharding::quoted(old->prefix), record.name),
+           fmt::format("`cairnd keyspace confirm-prefixes {}` says what changes, and confirms the rule.",
+                       record.name)});
+    }
     if (record.number < kDatabases) {
       warnings.push_back(
           {"prefix_keyspace_number", false,

@@ -80,6 +80,7 @@ class Grant {
       case Request::Kind::kCreateKeyspace:
       case Request::Kind::kChangeKeyspace:
       case Request::Kind::kRenumberKeyspace:
+      case Request::Kind::kConfirmPrefixes:
       case Request::Kind::kDeleteKeyspace: return plan_keyspace_request(request_, facts_);
       case Request::Kind::kLimitKeyspace: return plan_size_limit_change(request_, directory_);
       case Request::Kind::kCreateKeyspaceForNumber: return plan_keyspace_for_database(request_.serial, facts_);

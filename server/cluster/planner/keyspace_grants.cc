@@ -204,6 +204,16 @@ class KeyspaceGrant {
     return done(fmt::format("keyspace {} gets the number {} instead of {}", record.name, record.number, old_number));
   }
 
+  Result<DirectoryChange> confirm_prefixes() {
+    CAIRN_TRY_VOID(check_level("confirming prefix rules"));
+    CAIRN_TRY(const KeyspaceId id, existing());
+    KeyspaceRecord record = directory_.keyspace(id);
+    if (record.rules.empty()) return keyspace_request_error("keyspace {} has no prefix rules", record.name);
+    for (PrefixRule& rule : record.rules) rule.is_confirmed = true;
+    edits_.change.keyspaces[id] = record;
+    return done(fmt::format("the prefix rules of keyspace {} are confirmed", record.name));
+  }
+
  private:
   Result<void> check_level(std::string_view feature) const {
     if (directory_.level() >= kRuleUpkeepLevel) return {};
@@ -329,7 +339,9 @@ class KeyspaceGrant {
       if (is_closed(from))
         return keyspace_request_error(
             "the keyspace that has these keys follows an import; `cairnd import --abort` ends that");
-      record.rules.push_back({rule.prefix, from});
+      // A restore sends the rule as it was saved, so active. It must not confirm one that the operator has not.
+      const bool is_confirmed = directory_.level() >= kRuleUpkeepLevel && (!rule.active() || rule.is_confirmed);
+      record.rules.push_back({rule.prefix, from, PrefixRule::State::kAsked, is_confirmed});
     }
     return {};
   }
@@ -451,6 +463,7 @@ Result<DirectoryChange> plan_keyspace_request(const Request& request, const Plan
   KeyspaceGrant grant(facts, std::move(*wanted), request.serial);
   if (request.kind == Request::Kind::kCreateKeyspace) return grant.create();
   if (request.kind == Request::Kind::kRenumberKeyspace) return grant.renumber();
+  if (request.kind == Request::Kind::kConfirmPrefixes) return grant.confirm_prefixes();
   return request.kind == Request::Kind::kChangeKeyspace ? grant.change() : grant.remove();
 }
 

@@ -1,5 +1,6 @@
 #include "server/cluster/state/keyspace_record.h"
 
+#include <algorithm>
 #include <array>
 
 #include "base/fields.h"
@@ -9,6 +10,7 @@
 namespace cairn::server {
 namespace {
 constexpr uint8_t kKeyspaceRowVersion = 1;
+constexpr uint8_t kConfirmationsMark = 0xc1;
 
 // A setting that is stored as its name, which is empty if it is not set. Returns false if the name is unknown.
 bool setting_by_name(auto& io, auto& setting, auto parse) {
@@ -41,7 +43,9 @@ void fields(auto& io, Replication& r) {
 
 void fields(auto& io, KeyspaceRecord& r) {
   // Optional fields are positional, so a later one forces all earlier ones to be written.
-  const bool has_limit = r.limit != SizeLimit() || !r.leader_zones.empty();
+  const bool has_confirmations = std::ranges::any_of(r.rules, &PrefixRule::is_confirmed);
+  const bool has_zones = has_confirmations || !r.leader_zones.empty();
+  const bool has_limit = has_zones || r.limit != SizeLimit();
   const bool has_ranges_min = has_limit || r.ranges_min != 0;
   const bool has_times = has_ranges_min || r.window_ms != 0 || r.retention_ms != 0;
   const bool has_replication = has_times || r.replication != Replication();
@@ -61,7 +65,10 @@ void fields(auto& io, KeyspaceRecord& r) {
   if (io.continues(has_ranges_min)) io(r.ranges_min);
   if (io.continues(has_limit)) io(r.limit.max_bytes, as_fixed(r.limit.policy));
   io.require(r.limit.policy <= EvictionPolicy::kVolatileTtl);
-  if (io.continues(!r.leader_zones.empty())) io(r.leader_zones);
+  if (io.continues(has_zones)) io(r.leader_zones);
+  if (io.marked(kConfirmationsMark, has_confirmations)) {
+    for (PrefixRule& rule : r.rules) io(as_fixed(rule.is_confirmed));
+  }
   io.ignore_rest();
 }
 std::string KeyspaceRecord::encode() const { return to_bytes(*this); }

@@ -35,6 +35,9 @@ struct PrefixRule {
   std::string prefix;
   KeyspaceId from = {};  // The keyspace to which these keys belonged before.
   State state = State::kAsked;
+  // A rule from before kRuleUpkeepLevel has promised that FLUSHDB and the users of `from` do not reach its keys. That
+  // holds until the operator confirms the rule.
+  bool is_confirmed = false;
   bool active() const { return state == State::kActive; }
   friend bool operator==(const PrefixRule&, const PrefixRule&) = default;
 };

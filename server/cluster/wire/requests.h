@@ -50,6 +50,7 @@ struct Request {
     kClientsPaused,  // `node` runs no command on the moving keys in the pause of the epoch `slot`.
     // `text` is an encoded KeyspaceRecord. The keyspace with its name gets its number, or a free one if that is 0.
     kRenumberKeyspace,
+    kConfirmPrefixes,  // The same `text` names the keyspace whose rules the operator confirms.
     // As kBeginKeyMove, for a conversion that only removes the rules which the order's keyspace lists.
     kRemovePrefixes,
   };

@@ -70,7 +70,7 @@ void SystemRowStore::reload_settings_from_directory() {
     if (record.number != 0 && !moves.is_unfinished(id)) choices.by_number[record.number] = id;
     if (Feed::decode(node_.directory.feed(id)).is_on()) choices.with_feed.push_back(id);
     for (const PrefixRule& rule : record.rules) {
-      if (rule.active()) choices.rules.push_back({rule.prefix, rule.from, id});
+      if (rule.active()) choices.rules.push_back({rule.prefix, rule.from, id, rule.is_confirmed});
     }
   }
   for (const auto& [id, known] : node_.directory.all_indexes()) {

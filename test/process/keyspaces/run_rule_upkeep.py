@@ -1,12 +1,16 @@
 #!/usr/bin/env python3
-"""What an operator does with prefix rules: numbers, the settings of moved keys, removals, exports and backups."""
+"""What an operator does with prefix rules: numbers, confirmations, the settings of moved keys, removals, exports and backups."""
 from pathlib import Path
 
 from harness.backup_place import Place
 from harness.cluster import Workspace, expect, wait_for
-from harness.operations import call, id_of
+from harness.command_line import cairnd_at
+from harness.old_data import OldCluster, unpack
+from harness.operations import call, get, id_of, rest
 from harness.runner import Runner
 from harness.sample_data import to
+
+EARLIER = "2b1779f"  # Its keyspace `feeds` has a prefix rule.
 
 
 def make_site(workspace: Workspace, name: str = "site", nodes: int = 1) -> Place:
@@ -40,6 +44,33 @@ def renumbering(workspace: Workspace) -> None:
         expect(site.call("GET", "order:1") == value and site.number("orders") == 30, "the restore of " + backup)
     site.run("backup restore %s --keyspace orders --as copy" % before)
     expect(site.number("copy") == 31 and not warnings(site), "the copy's number, or a restored rule")
+
+
+def confirmation(workspace: Workspace) -> None:
+    """A rule of an earlier version is unconfirmed, also after a restore. A confirmation reaches later backups."""
+    unpack(EARLIER, workspace.path)
+    with OldCluster(workspace.path, EARLIER, {"cluster.balance": False, "backup.stores": "main=" + workspace.sub("store")}) as old:
+        node = old.start().nodes[0]
+        rest(old, 120)
+        cairnd_at(node, "backup", "create")
+        expect(get(old, "/v1/keyspaces/feeds").get("unconfirmed_prefixes") == ["feed:"], "the old rule counts as confirmed")
+    site = Place(workspace, "site", "main=%s,old=%s" % (workspace.sub("own"), workspace.sub("store")))
+    site.run("backup restore --store old --keyspace feeds")
+    site.run("keyspace create fresh --prefix fresh: --ranges 1")
+    site.send([("ACL", "SETUSER", "app", "on", ">pw", "~*", "+@all", "db=0")])
+
+    def unconfirmed(place: Place) -> list[str]:
+        return [prefix for keyspace in place.get("keyspaces") for prefix in keyspace["unconfirmed_prefixes"]]
+    expect(unconfirmed(site) == ["feed:"] and "prefix_unconfirmed" in warnings(site), "the restore has confirmed the rule")
+    said = site.run("keyspace confirm-prefixes feeds --dry-run", says="FLUSHDB in database 0 will also delete")
+    expect('"app"' in said and unconfirmed(site) == ["feed:"], said)
+    site.run("keyspace confirm-prefixes default --yes", code=1, says="no prefix rules")
+    site.run("keyspace confirm-prefixes feeds --yes")
+    expect(not unconfirmed(site) and "prefix_unconfirmed" not in warnings(site), "the rule is not confirmed")
+    site.run("backup create")
+    other = Place(workspace, "other", "main=" + workspace.sub("own"))
+    other.run("backup restore --keyspace feeds")
+    expect(other.get("keyspaces/feeds")["prefixes"] == ["feed:"] and not unconfirmed(other), "the backup lacks the confirmation")
 
 
 def moved_settings(workspace: Workspace) -> None:
@@ -120,7 +151,7 @@ def backup_during_a_move(workspace: Workspace) -> None:
 
 def main() -> None:
     runner = Runner(__doc__)
-    for check in renumbering, moved_settings, removal, export_and_import, backup_during_a_move:
+    for check in renumbering, confirmation, moved_settings, removal, export_and_import, backup_during_a_move:
         runner.check("rule_upkeep_" + check.__name__, check)
     runner.finish()
 

@@ -44,15 +44,47 @@ std::vector<std::string> consequences_of_renumbering(const NodeAdmin& node, cons
                   before.number, after.number),
       fmt::format("Keyspace notifications and exports that name database {} will name database {}.", before.number,
                   after.number)};
-  const std::string names = names_of_users_with_only(node, before.number, after.number);
-  if (!names.empty()) {
-    lines.push_back(fmt::format(
-        "These users will lose the keys, also by their prefix, unless you add {} to their db= rules first: {}.",
-        after.number, names));
-  } else if (!before.rules.empty()) {
-    lines.emplace_back("Applications that reach the keys by their prefix need no change.");
+  if (!before.rules.empty()) lines.emplace_back("Applications that reach the keys by their prefix need no change.");
+  if (const std::string names = names_of_users_with_only(node, before.number, after.number); !names.empty()) {
+    lines.push_back(
+        fmt::format("These users will lose {} from their db= rules, and need {} to select the keyspace: {}.",
+                    before.number, after.number, names));
   }
   return lines;
+}
+
+std::vector<std::string> consequences_of_confirming(const NodeAdmin& node, const KeyspaceRecord& before,
+                                                    const KeyspaceRecord& /*after*/) {
+  std::vector<std::string> prefixes;
+  for (const PrefixRule& rule : before.rules) {
+    if (!rule.is_confirmed) prefixes.push_back(sharding::quoted(rule.prefix));
+  }
+  if (prefixes.empty()) return {"Nothing changes, because all its rules are confirmed already."};
+  std::vector<std::string> lines{
+      fmt::format("FLUSHDB in database 0 will also delete the keys with the prefix {}.", fmt::join(prefixes, " or ")),
+      "Their keyspace notifications will arrive on the channels of database 0."};
+  if (const std::string names = names_of_users_with_only(node, 0, before.number); !names.empty())
+    lines.push_back(fmt::format("These users will reach the keys, as far as their key patterns allow: {}.", names));
+  return lines;
+}
+
+using ListConsequences = std::vector<std::string> (*)(const NodeAdmin& node, const KeyspaceRecord& before,
+                                                      const KeyspaceRecord& after);
+
+// The answer describes the change, so this node plans it too.
+void change_with_consequences(NodeAdmin& node, Request::Kind kind, const KeyspaceRecord& wanted, ListConsequences list,
+                              bool dry_run, const AdminDone& done) {
+  const Request request{.kind = kind, .text = wanted.encode()};
+  const Result<DirectoryChange> plan = node.plan_request_without_applying(request);
+  if (!plan) return done(grant_of(plan_result_to_resp_reply(plan), "/v1/keyspaces"));
+  const auto& [id, after] = *plan->keyspaces.begin();
+  const nlohmann::json consequences = list(node, node.directory().keyspace(id), after.value_or(KeyspaceRecord()));
+  node.submit_operator_request(request, dry_run, [&node, dry_run, consequences, done](const std::string& reply) {
+    if (!reply.starts_with('+')) return done(grant_of(reply, "/v1/keyspaces"));
+    const AdminReply answer = json_reply(
+        {{"dry_run", dry_run}, {"effect", reply.substr(1, reply.find('\r') - 1)}, {"consequences", consequences}});
+    dry_run ? done(answer) : node.await_prefix_rules([answer, done] { done(answer); });
+  });
 }
 
 // Lists what a key move changes for the application and the operator, one sentence each.
@@ -94,6 +126,16 @@ class KeyMoveConsequences {
 
  private:
   void add_effects_of_new_rule() {
+    if (directory_.level() < kRuleUpkeepLevel) return add_effects_of_rule_before_upgrade();
+    lines_.emplace_back(
+        "The keys stay part of database 0, with its transactions, scripts, listings and notifications. FLUSHDB there "
+        "deletes them too.");
+    lines_.emplace_back(
+        "In database 0, DBSIZE will have to scan these keys, and FLUSHDB cannot be queued in MULTI. TS.CREATERULE "
+        "between one of them and another key will return CROSSSLOT.");
+  }
+
+  void add_effects_of_rule_before_upgrade() {
     lines_.push_back(fmt::format(
         "A command that uses these keys together with other keys of {} will return CROSSSLOT: MULTI/EXEC, WATCH, EVAL, "
         "FCALL, RENAME, COPY, LMOVE, SMOVE, MSET, BLPOP, XREAD, SUNION, ZUNIONSTORE, SORT and the like. MGET, DEL and "
@@ -126,6 +168,7 @@ class KeyMoveConsequences {
   }
 
   void add_users_who_lose_keys() {
+    if (directory_.level() >= kRuleUpkeepLevel && is_default(move_.source)) return;
     const std::string names = names_of_users_with_only(node_, source_.number, target_.number);
     if (names.empty()) return;
     lines_.push_back(fmt::format("These users will lose the keys, unless you add {} to their db= rules first: {}.",
@@ -253,23 +296,16 @@ void begin_removal_of_rules(const AdminSources& sources, const std::string& keys
   begin_key_move(sources, wanted, KeyMoveKind::kRuleRemoval, body, dry_run, done);
 }
 
-// The answer describes the change, so this node plans it too.
 void renumber_keyspace(const AdminSources& sources, const std::string& keyspace, const nlohmann::json& body,
                        bool dry_run, const AdminDone& done) {
-  NodeAdmin& node = *sources.node;
-  const KeyspaceRecord wanted{.strategy = {}, .name = keyspace, .number = body.value("number", 0U)};
-  const Request request{.kind = Request::Kind::kRenumberKeyspace, .text = wanted.encode()};
-  const Result<DirectoryChange> plan = node.plan_request_without_applying(request);
-  if (!plan) return done(grant_of(plan_result_to_resp_reply(plan), "/v1/keyspaces"));
-  const auto& [id, after] = *plan->keyspaces.begin();
-  const nlohmann::json consequences =
-      consequences_of_renumbering(node, node.directory().keyspace(id), after.value_or(KeyspaceRecord()));
-  node.submit_operator_request(request, dry_run, [&node, dry_run, consequences, done](const std::string& reply) {
-    if (!reply.starts_with('+')) return done(grant_of(reply, "/v1/keyspaces"));
-    const AdminReply answer = json_reply(
-        {{"dry_run", dry_run}, {"effect", reply.substr(1, reply.find('\r') - 1)}, {"consequences", consequences}});
-    dry_run ? done(answer) : node.await_prefix_rules([answer, done] { done(answer); });
-  });
+  change_with_consequences(*sources.node, Request::Kind::kRenumberKeyspace,
+                           {.strategy = {}, .name = keyspace, .number = body.value("number", 0U)},
+                           consequences_of_renumbering, dry_run, done);
+}
+
+void confirm_prefixes(const AdminSources& sources, const std::string& keyspace, bool dry_run, const AdminDone& done) {
+  change_with_consequences(*sources.node, Request::Kind::kConfirmPrefixes, {.strategy = {}, .name = keyspace},
+                           consequences_of_confirming, dry_run, done);
 }
 
 }  // namespace cairn::server

@@ -18,5 +18,7 @@ void begin_removal_of_rules(const AdminSources& sources, const std::string& keys
 // Moves all keys to another database number, which needs no job. Answers 200 with the consequences.
 void renumber_keyspace(const AdminSources& sources, const std::string& keyspace, const nlohmann::json& body,
                        bool dry_run, const AdminDone& done);
+// Confirms the prefix rules from before level 34 that lead into the keyspace.
+void confirm_prefixes(const AdminSources& sources, const std::string& keyspace, bool dry_run, const AdminDone& done);
 
 }  // namespace cairn::server

@@ -51,8 +51,11 @@ json keyspace_facts_json(std::string_view name, const KeyspaceFacts& facts,
                          const WriteBlock* block = nullptr) {
   const bool names_zones = !leader_zones.empty() && leader_zones == facts.chosen.leader_zones;
   const auto origin = [](const auto& choice) { return choice ? "keyspace" : "configuration"; };
-  json active = json::array(), pending = json::array();
-  for (const PrefixRule& rule : facts.chosen.rules) (rule.active() ? active : pending).push_back(rule.prefix);
+  json active = json::array(), pending = json::array(), unconfirmed = json::array();
+  for (const PrefixRule& rule : facts.chosen.rules) {
+    (rule.active() ? active : pending).push_back(rule.prefix);
+    if (!rule.is_confirmed) unconfirmed.push_back(rule.prefix);
+  }
   const Replication& replication = facts.chosen.replication;
   const AckGate gate = replication.gate.value_or(AckGate());
   const auto chosen = [](uint64_t number) { return number != 0 ? json(number) : json(nullptr); };
@@ -64,6 +67,7 @@ json keyspace_facts_json(std::string_view name, const KeyspaceFacts& facts,
           {"number", facts.chosen.number != 0 || name == "default" ? json(facts.chosen.number) : json(nullptr)},
           {"prefixes", active},
           {"pending_prefixes", pending},
+          {"unconfirmed_prefixes", unconfirmed},
           {"consensus", facts.consensus},
           {"sharding", to_string(facts.sharding)},
           {"replication_factor", facts.replication_factor},

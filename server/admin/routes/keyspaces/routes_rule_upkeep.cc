@@ -20,6 +20,18 @@ void add_rule_upkeep_routes(RouteTable& table, const AdminSources& sources) {
                    .run = [&sources](const CallPointer& call, const AdminDone& done) {
                      renumber_keyspace(sources, *call->text("name"), call->body, is_dry_run(*call), done);
                    }});
+  table.push_back(
+      {.method = "POST",
+       .path = "/v1/keyspaces/{name}/confirm-prefixes",
+       .id = "confirmPrefixes",
+       .summary = "Lets FLUSHDB and the users of database 0 reach the keys of prefix rules from before level 34",
+       .access = Access::kAdmin,
+       .parameters = {name, dry_run_parameter()},
+       .body = {},
+       .answers = answers,
+       .run = [&sources](const CallPointer& call, const AdminDone& done) {
+         confirm_prefixes(sources, *call->text("name"), is_dry_run(*call), done);
+       }});
   table.push_back({.method = "POST",
                    .path = "/v1/keyspaces/{name}/remove-prefixes",
                    .id = "removePrefixes",

@@ -1,4 +1,4 @@
-// Numbers and removals of prefix rules, and key moves that are large in some way.
+// Numbers, confirmations and removals of prefix rules, and key moves that are large in some way.
 #include <catch2/catch.hpp>
 
 #include "server/cluster/planner/advice.h"
@@ -114,6 +114,31 @@ TEST_CASE("the status warns of a prefix rule in a database of applications, unti
   CHECK(renumber("orders", 0).empty());
   CHECK(cluster.named("orders").number == 21);
   CHECK(cluster.warnings().empty());
+}
+
+TEST_CASE("a prefix rule from before level 34 is unconfirmed, also when a restore brings it back") {
+  RuleDirectory cluster(kOldestLevel);
+  const KeyspaceRecord old = cluster.create("old", 0, {{"old:"}});
+  CHECK_FALSE(old.rules.at(0).is_confirmed);
+  CHECK(cluster.warnings().empty());
+  CHECK_THAT(cluster.ask(Request::Kind::kConfirmPrefixes, old), Catch::Contains("needs level"));
+
+  cluster.set_level(kBuildLevel);
+  KeyspaceRecord more = old;
+  more.rules = {{"new:"}};
+  REQUIRE(cluster.ask(Request::Kind::kChangeKeyspace, more).empty());
+  CHECK_FALSE(cluster.named("old").rules.at(0).is_confirmed);
+  CHECK(cluster.named("old").rules.at(1).is_confirmed);
+  CHECK(cluster.warnings() == std::vector<std::string>{"prefix_unconfirmed"});
+  CHECK(cluster.ask(Request::Kind::kConfirmPrefixes, old).empty());
+  CHECK(cluster.named("old").rules.at(0).is_confirmed);
+  CHECK(cluster.warnings().empty());
+
+  const auto kActive = PrefixRule::State::kActive;
+  const KeyspaceRecord& restored =
+      cluster.create("restored", 0, {{"a:", {}, kActive, false}, {"b:", {}, kActive, true}});
+  CHECK_FALSE(restored.rules.at(0).is_confirmed);
+  CHECK(restored.rules.at(1).is_confirmed);
 }
 
 TEST_CASE("a connection that has selected a number stays with it when its keyspace is renumbered") {
