@@ -19,6 +19,9 @@
 
 namespace cairn::server {
 
+// This bit marks the session of a forwarded call that the other node has made for itself.
+inline constexpr uint64_t kStreamOfCallback = uint64_t{1} << 63U;
+
 // The address names the way back of a reply, and with that the sender of its call.
 struct ReplyAddress {
   enum class Kind : uint8_t {

@@ -45,6 +45,9 @@ struct ReplySlot {
 
 // As the slot of a KeyPlace: the keys may be in any ranges of the keyspace, and the command runs as a transaction.
 inline constexpr uint16_t kAcrossRanges = 0xFFFF;
+// The place of a command whose keys lie in several keyspaces of database 0. Every transaction across the ranges of
+// `default` follows the prefix rules. This place also says that the only range of `default` would not do.
+inline constexpr KeyPlace kAcrossKeyspaces{{}, kAcrossRanges, UINT8_MAX};
 
 // A lane is a way on which commands of one connection keep their order without waiting for each other's replies
 // (docs/design/commands.md#the-order-of-a-pipeline).

@@ -24,12 +24,12 @@ class WrittenSlots {
   void add_all(KeyspaceId keyspace) { is_default(keyspace) ? void(stretches_ = ~uint64_t{0}) : add({keyspace, 0}); }
   void add_early() { early_ = true; }  // Notes a write that was answered before its commit.
   bool early() const { return early_; }
+  bool empty() const { return stretches_ == 0 && others_.empty(); }
   const std::set<KeyspaceId>& others() const { return others_; }
   // Whether WAIT must ask about the slots from `first` to `last`. For a connection that has written nothing, it must
   // ask about all slots.
   bool concerns(uint32_t first, uint32_t last) const {
-    return (stretches_ == 0 && others_.empty()) ||
-           (stretches_ & (~uint64_t{0} << (first / kWidth)) & (~uint64_t{0} >> (63 - last / kWidth))) != 0;
+    return empty() || (stretches_ & (~uint64_t{0} << (first / kWidth)) & (~uint64_t{0} >> (63 - last / kWidth))) != 0;
   }
 
  private:

@@ -65,14 +65,14 @@ EvalStatus refuse_on_replica(EvalContext& ctx, Argv /*argv*/) {
 }  // namespace
 
 // Those without a function are answered by Replica::execute.
-const CommandSpec kCountKeysCommand = internal_command("\001COUNT", 1, kReadOnly, nullptr);
+const CommandSpec kCountKeysCommand = internal_command("\001COUNT", -1, kReadOnly, nullptr);
 const CommandSpec kRangeStatusCommand = internal_command("\x01STATUS", 1, kReadOnly, nullptr);
 const CommandSpec kReadIndexCommand = internal_command("\x01READINDEX", 1, kReadOnly, nullptr);
 const CommandSpec kProbeCommand =
     internal_command("\x01PROBE", 2, kWrite | kForRange | kForOneReplica, &write_probe_row);
 const CommandSpec kPutRowCommand = internal_command("\x01PUTROW", 3, kWrite | kForRange, &run_put_row);
 const CommandSpec kSwapRowCommand = internal_command("\x01SWAPROW", 4, kWrite | kForRange, &compare_and_swap_row, true);
-const CommandSpec kCountGenerationCommand = internal_command("\x01GENCOUNT", 2, kReadOnly, nullptr);
+const CommandSpec kCountGenerationCommand = internal_command("\x01GENCOUNT", -2, kReadOnly, nullptr);
 const CommandSpec kFlushGenerationCommand =
     internal_command("\x01GENFLUSH", -2, kWrite | kForRange, &evaluate_flush_of_range);
 const CommandSpec kRequestCommand = internal_command("\x01REQUEST", 2, kWrite, nullptr);
@@ -108,7 +108,7 @@ const CommandSpec* find_client_or_internal_command(std::string_view name) {
   static constexpr std::array kOfKeys{&kScanRangeCommand,     &kMemoryUsageCommand, &kSlotKeysCommand,
                                       &kAttemptCommand,       &kPublishCommand,     &kKillScriptsCommand,
                                       &kSettleForUserCommand, &kOrderedPageCommand, &kSwapDatabasesCommand,
-                                      &kCountDatabaseCommand};
+                                      &kCountDatabaseCommand, &kDropKeysCommand};
   static constexpr std::array kOfSeries{&series::kKeyPageCommand, &series::kSamplePageCommand,
                                         &series::kDeliveryCommand, &series::kPlotCommand};
   static constexpr std::array kOfIndexing{&indexing::kQueryPageCommand,   &indexing::kQueryKeysCommand,

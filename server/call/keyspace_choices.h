@@ -1,8 +1,10 @@
 // Which keyspace the keys of a connection belong to (docs/using/keyspaces.md). Pure.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <map>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -11,6 +13,7 @@
 #include "base/codec.h"
 #include "base/key_place.h"
 #include "base/types.h"
+#include "server/commands/keyspaces/database_zero.h"
 
 namespace cairn::server {
 
@@ -60,6 +63,8 @@ struct KeyspaceChoices {
   std::vector<KeyspaceId> with_feed;
   std::vector<Rule> rules;  // Sorted by prefix, so a longer prefix comes after the one that it refines.
   bool known = true;        // False while a node that has started has not read its keyspaces yet.
+  // What make_database_zero() has returned. It is never null, and commands keep it while they run.
+  std::shared_ptr<const DatabaseZero> database_zero = std::make_shared<DatabaseZero>();
 
   KeyspaceId successor_of(KeyspaceId keyspace) const {
     const auto found = successors.find(keyspace);
@@ -71,6 +76,22 @@ struct KeyspaceChoices {
       if (rule.from == keyspace && selected.database == 0 && key.starts_with(rule.prefix)) keyspace = rule.to;
     }
     return keyspace;
+  }
+  bool stays_in(KeyspaceId keyspace, std::string_view key) const { return keyspace_of({0, keyspace}, key) == keyspace; }
+  DatabaseZero make_database_zero(bool (*is_convergent)(KeyspaceId)) const {
+    DatabaseZero database{.routes = {}, .switches = switches};
+    for (const Rule& last : rules) {
+      DatabaseZero::Route& route = database.routes.emplace_back(last.prefix);
+      for (const Rule& rule : rules) {
+        if (rule.from != route.keyspace || !last.prefix.starts_with(rule.prefix)) continue;
+        route.keyspace = rule.to;
+        route.is_confirmed = route.is_confirmed && rule.is_confirmed;
+      }
+      route.has_leader = !is_convergent(route.keyspace);
+      const auto numbered = std::ranges::find(by_number, route.keyspace, [](const auto& one) { return one.second; });
+      route.number = numbered != by_number.end() ? numbered->first : 0;
+    }
+    return database;
   }
   // Returns the key prefixes that the rules send to `keyspace` for a connection with this SELECT, each preceded by its
   // length.

@@ -4,13 +4,16 @@
 
 #include "base/fields.h"
 #include "base/plant.h"
+#include "server/commands/databases.h"
 #include "server/commands/generic/scan.h"
 #include "server/commands/key_access.h"
+#include "server/commands/keyspaces/row_translation.h"
 #include "server/commands/rows/glob.h"
 #include "server/commands/rows/row_class.h"
 #include "server/commands/transaction.h"
 #include "sharding/key_encoding.h"
 #include "sharding/range_descriptor.h"
+#include "sharding/slot.h"
 #include "storage/rows/write_batch.h"
 
 namespace cairn::storage {
@@ -32,13 +35,31 @@ constexpr char kAnswerTag = 'R';
 constexpr size_t kAnswerBytes = 4U << 20;  // An answer of this size takes no further row or page.
 constexpr std::string_view kMalformedStep = "ERR internal error: the step of a transaction could not be read";
 // The tag in front of each item of an encoded RowAnswer.
-enum class Item : uint8_t { kAbsentRow, kRow, kRowOfPage, kLastPage, kPage, kScriptTime, kKeys, kAwaitedKey };
+enum class Item : uint8_t {
+  kAbsentRow,
+  kRow,
+  kRowOfPage,
+  kLastPage,
+  kPage,
+  kScriptTime,
+  kKeys,
+  kAwaitedKey,
+  kFencedPrefix
+};
+
+// The coordinator of a transaction across keyspaces evaluates all keys as if they were in one keyspace. So a leader
+// translates the rows that it is asked for, and those that it is to write.
+std::string own_row_key(const EvalContext& ctx, std::string_view row_key) {
+  return RowTranslation(row_key, ctx.keyspace).to_target(row_key);
+}
 
 bool any_watched_key_changed(EvalContext& ctx, std::string_view marks) {
   for (Decoder in(marks); !in.at_end();) {
     const std::string prefix = prefix_of_key(ctx.keyspace, in.bytes());
     const auto mark = WatchMark::decode(in.bytes());
-    if (!mark || ctx.rows.changed_since(prefix, mark->moment)) return true;
+    if (!mark || mark->database != 0 || ctx.rows.changed_since(prefix, mark->moment)) return true;
+    if (has_databases(ctx) && ctx.rows.leader != nullptr && ctx.rows.leader->database_changed_since(0, mark->moment))
+      return true;
   }
   return false;
 }
@@ -67,41 +88,55 @@ bool read_row_into_answer(RowView& rows, const std::string& row_key, const RowRe
   return true;
 }
 
-bool read_row_page_into_answer(RowView& rows, const storage::RowPage& page, std::string& out) {
+// With a `translation`, the answer has the row keys of its source.
+bool read_row_page_into_answer(RowView& rows, const storage::RowPage& page, std::string& out,
+                               const RowTranslation* translation = nullptr) {
+  const auto put_row_key = [&](std::string_view key) {
+    translation != nullptr ? put_bytes(out, translation->to_source(key)) : put_bytes(out, key);
+  };
   const auto append = [&](std::string_view key, std::string_view value) {
     put_answer_item_tag(out, Item::kRowOfPage);
-    put_bytes(out, key);
+    put_row_key(key);
     put_bytes(out, value);
     return true;
   };
   RowView::PageEnd end;
   const RowState state = rows.page(page, append, end);
   put_answer_item_tag(out, end.complete ? Item::kLastPage : Item::kPage);
-  put_bytes(out, end.reached);
+  put_row_key(end.reached);
   return state != RowState::kNeedsRows;
+}
+
+bool read_page_of_other_keyspace(EvalContext& ctx, storage::RowPage page, std::string& out) {
+  const RowTranslation translation(page.prefix, ctx.keyspace);
+  for (std::string* part : {&page.prefix, &page.start_after, &page.bound}) *part = translation.to_target(*part);
+  return read_row_page_into_answer(ctx.rows, page, out, &translation);
 }
 
 // Returns false if the keys must first be read from disk.
 bool read_matching_keys_into_answer(EvalContext& ctx, const KeysRequest& request, std::string& out) {
   const sharding::RangeDescriptor& range = *ctx.rows.range;
+  const bool is_renumbered = ctx.keyspace != range.keyspace_id;  // FLUSHDB or SWAPDB has given database 0 another id.
+  const std::string end_key = range.whole ? sharding::slot_bound(range.keyspace_id, sharding::kSlots) : range.end_key;
   std::string key;
   const auto append = [&](std::string_view row_key, std::string_view value) {
     if (!sharding::user_key_of_meta_row(row_key, key)) return true;
     if (request.pattern != "*" && !glob_matches(request.pattern, key)) return true;
     put_answer_item_tag(out, Item::kRowOfPage);
-    put_bytes(out, row_key);
+    is_renumbered ? put_bytes(out, position_in_keyspace(row_key, range.keyspace_id)) : put_bytes(out, row_key);
     put_bytes(out, value);
     return true;
   };
   RowView::PageEnd end;
   if (range.contains(request.start_after)) {
     const uint64_t rows_max = std::clamp<uint64_t>(request.rows_max, 1, kScanPageKeysMax);
-    storage::RowPage page = page_of_meta_rows(ctx.keyspace, request.start_after, rows_max);
-    page.bound = range.end_key;
+    storage::RowPage page =
+        page_of_meta_rows(ctx.keyspace, position_in_keyspace(request.start_after, ctx.keyspace), rows_max);
+    page.bound = position_in_keyspace(end_key, ctx.keyspace);
     if (ctx.rows.page(page, append, end) == RowState::kNeedsRows) return false;
   }
   put_answer_item_tag(out, Item::kKeys);
-  put_bytes(out, end.complete ? range.end_key : end.reached);
+  put_bytes(out, end.complete ? end_key : position_in_keyspace(end.reached, range.keyspace_id));
   return true;
 }
 
@@ -121,22 +156,39 @@ EvalStatus evaluate_row_read_step(EvalContext& ctx, Argv argv) {
     put_answer_item_tag(out, Item::kScriptTime);
     put_varint(out, ctx.rows.script_time_us());
   }
+  if ((request->keys || request->mode == LockMode::kWholeRange) && ctx.rows.level >= kDatabaseZeroLevel) {
+    for (const std::string& prefix : ctx.rows.range->fenced) {
+      put_answer_item_tag(out, Item::kFencedPrefix);
+      put_bytes(out, prefix);
+    }
+  }
   bool complete = !request->keys || read_matching_keys_into_answer(ctx, *request->keys, out), begun = false;
   const auto has_room = [&] { return !std::exchange(begun, true) || out.size() < end; };
   for (const std::string& row : request->rows) {
-    if (has_room()) complete = read_row_into_answer(ctx.rows, row, *request, out) && complete;
+    if (!has_room()) break;
+    const bool is_read = is_row_of_other_keyspace(row, ctx.keyspace)
+                             ? read_row_into_answer(ctx.rows, own_row_key(ctx, row), *request, out)
+                             : read_row_into_answer(ctx.rows, row, *request, out);
+    complete = is_read && complete;
   }
   for (const storage::RowPage& page : request->pages) {
-    if (has_room()) complete = read_row_page_into_answer(ctx.rows, page, out) && complete;
+    if (!has_room()) break;
+    const bool is_read = is_row_of_other_keyspace(page.prefix, ctx.keyspace)
+                             ? read_page_of_other_keyspace(ctx, page, out)
+                             : read_row_page_into_answer(ctx.rows, page, out);
+    complete = is_read && complete;
   }
   return complete ? EvalStatus::kDone : EvalStatus::kNeedsRows;
 }
 
 std::string transaction_row_key(std::string_view id) { return std::string(kTransactionRows).append(id); }
 
-void apply_prepared_writes(const PrepareRequest& share, RowView& rows) {
+void apply_prepared_writes(const PrepareRequest& share, EvalContext& ctx) {
+  RowView& rows = ctx.rows;
   storage::BatchReader reader(share.effects);
+  std::string translated;
   for (storage::Op op{}; reader.next(op);) {
+    if (is_row_of_other_keyspace(op.key, ctx.keyspace)) op.key = translated = own_row_key(ctx, op.key);
     if (op.kind == storage::OpKind::kPut) rows.put(op.key, op.value);
     if (op.kind == storage::OpKind::kDelete) rows.remove(op.key);
     if (op.kind == storage::OpKind::kPrefixDelete) rows.remove_prefix(op.key);
@@ -154,7 +206,7 @@ EvalStatus prepare_or_commit_writes(EvalContext& ctx, Argv argv) {
     ctx.rows.put(transaction_row_key(step.id), step.body);
     return answer_ok(ctx);
   }
-  apply_prepared_writes(*share, ctx.rows);
+  apply_prepared_writes(*share, ctx);
   if (!share->others.empty())
     ctx.rows.put(transaction_row_key(step.id),
                  PrepareRequest{.decides = true, .keys = share->keys, .others = share->others}.encode());
@@ -164,7 +216,12 @@ EvalStatus prepare_or_commit_writes(EvalContext& ctx, Argv argv) {
 EvalStatus store_staged_rows(EvalContext& ctx, Argv argv) {
   const auto piece = PrepareRequest::decode(TransactionStep::of(argv).body);
   if (!piece) return fail(ctx, kMalformedStep);
-  apply_prepared_writes(*piece, ctx.rows);
+  // The leader has listed these rows under the id of its keyspace, and would not find them after an abort.
+  if (ctx.keyspace != ctx.rows.range->keyspace_id)
+    return fail(ctx,
+                "ERR a transaction across keyspaces may write 41943040 bytes or 500000 rows in a flushed database; "
+                "nothing was changed");
+  apply_prepared_writes(*piece, ctx);
   return answer_ok(ctx);
 }
 
@@ -174,7 +231,7 @@ EvalStatus resolve_intent(EvalContext& ctx, Argv argv) {
   if (decode_commits(step.body)) {
     const RowResult row = ctx.rows.get(row_key);
     if (row.state == RowState::kNeedsRows) return EvalStatus::kNeedsRows;
-    if (const auto share = PrepareRequest::decode(row.value)) apply_prepared_writes(*share, ctx.rows);
+    if (const auto share = PrepareRequest::decode(row.value)) apply_prepared_writes(*share, ctx);
   }
   ctx.rows.remove(row_key);
   return answer_ok(ctx);
@@ -253,6 +310,8 @@ std::optional<RowAnswer> RowAnswer::decode(std::string_view reply) {
       answer.script_time_us = in.varint();
     } else if (item == Item::kAwaitedKey) {
       answer.awaited_keys.emplace_back(in.bytes());
+    } else if (item == Item::kFencedPrefix) {
+      answer.fenced.emplace_back(in.bytes());
     } else if (item == Item::kKeys) {
       page.end.reached = in.bytes();
       answer.keys = std::exchange(page, {});

@@ -81,6 +81,7 @@ struct RowAnswer {
   // range. `end.reached` is empty if KeysRequest::start_after lies outside of the range.
   std::optional<Page> keys;
   std::vector<std::string> awaited_keys;  // Those keys of the step on which clients are blocked.
+  std::vector<std::string> fenced;        // With `keys` or a lock on the whole range, the prefixes that it refuses.
 
   // Encodes the beginning of an answer. The evaluation appends the rest.
   static std::string encode_header(std::string_view token, uint64_t version_counter);

@@ -36,6 +36,7 @@ constexpr auto kGatedFeatures = std::to_array<GatedFeature>({
     {kWholeScansLevel, "[SCAN](../using/clients.md#scan) misses no key when slots move or a keyspace is converted"},
     {kExactExportsLevel, "exports for Redis 8.8 and Valkey 9"},
     {kOutgrownKeyspacesLevel, "a small keyspace merges when a transaction is too large for several ranges"},
+    {kDatabaseZeroLevel, "listings, FLUSHDB and transactions of database 0 cover the keys behind prefix rules"},
 });
 static_assert(std::ranges::is_sorted(kGatedFeatures, {}, &GatedFeature::level));
 static_assert(kGatedFeatures.back().level == kBuildLevel);

@@ -16,6 +16,7 @@
 #include "server/resp/number.h"
 #include "sharding/key_encoding.h"
 #include "sharding/range_descriptor.h"
+#include "sharding/slot.h"
 
 namespace cairn::server {
 
@@ -141,6 +142,30 @@ EvalStatus flush_selected_database(EvalContext& ctx, Argv argv) {
   return save_database_ids_and_reply(ctx, *all, only_database(ctx.database));
 }
 
+// The client's node may not have known the rule when it queued the command. The keys behind the rule would survive.
+EvalStatus flush_in_transaction(EvalContext& ctx, Argv argv) {
+  if (ctx.database != 0 || ctx.rows.level < kDatabaseZeroLevel || !has_databases(ctx) || ctx.rows.range->fenced.empty())
+    return flush_selected_database(ctx, argv);
+  ctx.reply.error(kFlushBesideRule);
+  return EvalStatus::kRefused;
+}
+
+EvalStatus drop_keys(EvalContext& ctx, Argv argv) {
+  for (const std::string_view name : argv.subspan(1)) {
+    if (!ctx.rows.range->holds(sharding::key_slot(name), name)) return fail(ctx, kRangeReshaped);
+  }
+  bool needs_rows = false;
+  for (const std::string_view name : argv.subspan(1)) {
+    KeyAccess key(ctx, name);
+    const KeyState state = key.load_expiring(0);
+    needs_rows = needs_rows || state == KeyState::kNeedsRows;
+    if (state != KeyState::kFound) continue;
+    key.drop();
+    send_feed_event(ctx, kGenericEvent, "del", name);
+  }
+  return needs_rows ? EvalStatus::kNeedsRows : answer_ok(ctx);
+}
+
 // The leader names the keys that it expires or evicts by the id in their rows.
 Answered enter_database_by_keyspace_id(EvalContext& ctx) {
   const auto all = DatabaseIds::read(ctx.rows);
@@ -218,7 +243,7 @@ Answered enter_database_and_check_command(EvalContext& ctx, const CommandSpec& s
 EvaluateFn database_command(const CommandSpec& spec) {
   if (spec.session == SessionCommand::kSelect) return &evaluate_select;
   if (spec.session == SessionCommand::kSwapdb) return &swap_databases;
-  return spec.evaluate == &evaluate_flushdb ? &flush_selected_database : nullptr;
+  return spec.evaluate == &evaluate_flushdb ? &flush_in_transaction : nullptr;
 }
 
 bool is_database_swap_or_flush(const CommandSpec& spec, Argv argv) {
@@ -255,6 +280,7 @@ std::string_view parse_swapdb_arguments(Argv argv, int64_t databases, uint8_t& f
   return {};
 }
 
+const CommandSpec kDropKeysCommand = internal_command("\001DROPKEYS", -2, kWrite, &drop_keys, true);
 const CommandSpec kSwapDatabasesCommand = internal_command("\x01SWAPDB", 3, kWrite, &swap_databases);
 
 }  // namespace cairn::server

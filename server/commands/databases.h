@@ -23,6 +23,8 @@ inline constexpr std::string_view kDatabasesRow =
     "databases";
 inline constexpr std::string_view kFenced =
     "TRYAGAIN a rule gives the prefix of the key to another keyspace just now; the command was not applied";
+inline constexpr std::string_view kFlushBesideRule =
+    "ERR FLUSHDB cannot be part of a transaction while a prefix rule gives some keys of database 0 to another keyspace";
 
 bool has_databases(const sharding::RangeDescriptor& range);
 bool has_databases(const EvalContext& ctx);
@@ -37,6 +39,10 @@ Answered enter_numbered(EvalContext& ctx, int64_t number, std::string_view comma
 bool has_lost_all_keys(const sharding::RangeDescriptor& range);
 // Whether a prefix rule gives the key to another keyspace.
 bool is_key_routed_to_other_keyspace(const EvalContext& ctx, std::string_view key);
+// Returns the keyspace that stores the key. Only in a transaction across keyspaces is that not `ctx.keyspace`.
+inline KeyspaceId keyspace_storing(const EvalContext& ctx, std::string_view key) {
+  return ctx.rows.spanned != nullptr ? ctx.rows.spanned->keyspace_of(key) : ctx.keyspace;
+}
 // Checks a client's command before it runs, also in a script or transaction. The command is refused if a prefix rule
 // assigns one of its keys to another keyspace.
 Answered admit(EvalContext& ctx, const CommandSpec& spec, Argv argv);
@@ -57,6 +63,8 @@ EvalStatus evaluate_select(EvalContext& ctx, Argv argv);
 // Parses the arguments of SWAPDB. Returns the error in Redis' words, or nothing.
 std::string_view parse_swapdb_arguments(Argv argv, int64_t databases, uint8_t& first, uint8_t& second);
 
+// Its arguments are keys of one range. It deletes them as FLUSHDB does, which is without keyspace notifications.
+extern const CommandSpec kDropKeysCommand;
 extern const CommandSpec kSwapDatabasesCommand;  // Its arguments are those of SWAPDB.
 // Replies with the number of keys. scripting/keyless_commands.cc counts them.
 extern const CommandSpec kCountDatabaseCommand;

@@ -77,6 +77,12 @@ EvalStatus run_command(EvalContext& ctx, std::string_view bytes, ScriptTextsBySh
     return evaluate != nullptr ? evaluate(ctx, words) : fail(ctx, kMalformed);
   }
   if ((spec->flags & kRunsScripts) != 0) fill_in_script_text(words, texts);
+  if (const std::string_view error =
+          ctx.rows.spanned != nullptr ? ctx.rows.spanned->apply_settings(ctx.rows, *spec, words) : "";
+      !error.empty()) {
+    ctx.reply.error(error);
+    return EvalStatus::kRefused;
+  }
   if (const Answered answered = admit(ctx, *spec, words)) return *answered;
   ctx.rows.cache.took_room = ctx.rows.cache.took_room || takes_room(*spec, words);
   std::optional<uint16_t> slot;  // of the first key

@@ -326,7 +326,7 @@ InfoSections Node::info_sections() const {
       counts[number] = {static_cast<uint64_t>(sum.rows), static_cast<uint64_t>(sum.expiring),
                         static_cast<uint64_t>(sum.partly_expiring)};
   }
-  sections.push_back(fields("keyspace", keyspace_info_fields(counts)));
+  sections.push_back(fields("keyspace", keyspace_info_fields(counts, *hub.keyspaces.database_zero)));
   Fields consensus{{"node_id", std::to_string(state_.identity.node.value)},
                    {"incarnation", std::to_string(state_.identity.incarnation.value)},
                    {"ranges", std::to_string(replicas().size())},

@@ -10,9 +10,9 @@
 #include "server/commands/keys.h"
 #include "server/commands/leaving.h"
 #include "server/commands/once.h"
-#include "server/commands/scripting/script_call.h"
 #include "server/replica/leadership.h"
 #include "server/replica/undeclared_reads.h"
+#include "server/resp/messages.h"
 #include "sharding/slot.h"
 #include "sharding/token_keys.h"
 #include "storage/tablet/tablet.h"
@@ -47,6 +47,18 @@ uint64_t overdrawn_token_bytes(const ReplicaState& replica, const CommandCall& c
     if (sharding::is_token_row(op.key)) bytes += op.key.size() + kTokenRowOverhead;
   }
   return bytes;
+}
+
+// A client's command on keys that have just moved goes back to its node. That runs it as a transaction, which waits
+// until the node has learned where the keys are. A transaction knows only database 0, and blocked clients follow by
+// themselves.
+[[gnu::cold]] bool can_follow_moved_keys(const ReplicaState& replica, const CommandCall& call) {
+  const CommandSpec& spec = *call.spec;
+  const ReplyTarget& target = call.target;
+  const bool is_of_client = target.kind == ReplyTarget::Kind::kSession ||
+                            (target.kind == ReplyTarget::Kind::kPeer && (target.session() & kStreamOfCallback) == 0);
+  if (!is_of_client || replica.host.level() < kDatabaseZeroLevel || replica.self.convergent()) return false;
+  return can_run_as_transaction(spec) && !(is_internal(spec.name) && has_databases(replica.shape));
 }
 
 // Counts the command for the planner of splits and moves. A transaction across ranges is counted by its coordinator.
@@ -239,6 +251,14 @@ ReplyDelivery CommandRunner::conclude(const CommandCall& call, RespWriter& reply
     if (result.has_turn) [[unlikely]] {
       const bool waits = result.effect_bytes > 0 || result.seen_batch > batches_.done();
       batches_.after(waits ? batches_.newest() : 0, [turn = std::move(evaluator_.memory().turn())] {});
+    }
+    if (!replica_.shape.fenced.empty() && result.effect_bytes == 0 &&
+        is_error(std::string_view(reply.buffer()).substr(reply_start), kFenced) &&
+        can_follow_moved_keys(replica_, call)) {
+      reply.rollback(reply_start);
+      write_leaving(reply.buffer());
+      send_back(call, reply.buffer(), waiting);
+      return ReplyDelivery::kWritten;
     }
     if (result.effect_bytes == 0 && leaves_slot(std::string_view(reply.buffer()).substr(reply_start)) &&
         may_leave(*call.spec)) {

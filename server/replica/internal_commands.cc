@@ -8,6 +8,9 @@
 #include "server/commands/arguments.h"
 #include "server/commands/databases.h"
 #include "server/commands/fence.h"
+#include "server/commands/generic/ordered_page.h"
+#include "server/commands/generic/scan.h"
+#include "server/commands/keyspaces/known_fences.h"
 #include "server/commands/messages/publish.h"
 #include "server/commands/scripting/script_call.h"
 #include "server/replica/commit/key_move_reads.h"
@@ -123,8 +126,22 @@ Handled refuse_publish_if_congested(const Context& leader, const CommandCall& /*
 // Whether the range has split or merged since the sender looked it up. A command without a generation means the first.
 bool names_old_generation(const ReplicaState& replica, const CommandCall& call) {
   int64_t generation = 1;
-  if (is_internal(call.spec->name) && call.argv.size() > 1) (void)parse_integer(call.argv[1], generation);
+  if (is_internal(call.spec->name) && call.argv.size() > 1 && !is_known_fences(call.argv[1]))
+    (void)parse_integer(call.argv[1], generation);
   return std::cmp_greater(replica.shape.generation, generation);
+}
+
+// Whether the command lists or counts keys for a node that does not know yet that some of them have moved. A node names
+// no prefixes if it knows none, or if its client has selected another keyspace than `default`.
+bool misses_moved_keys(const ReplicaState& replica, const CommandCall& call) {
+  const CommandSpec* spec = call.spec;
+  if (!counts_keys(call) && spec != &kCountDatabaseCommand && spec != &kScanRangeCommand &&
+      spec != &kOrderedPageCommand)
+    return false;
+  const bool is_checked =
+      is_known_fences(call.argv.back()) || (is_default(call.place.keyspace) && call.place.database == 0);
+  return is_checked && replica.host.level() >= kDatabaseZeroLevel &&
+         !knows_all_fences(call.argv.back(), replica.shape.fenced);
 }
 
 struct Row {
@@ -166,7 +183,8 @@ InternalCommands::Handled InternalCommands::execute(const CommandCall& call, Res
     reply.raw(kReshaped);
     return ReplyDelivery::kWritten;
   }
-  if (counts_keys(call) && has_lost_all_keys(leader_.replica.shape)) {
+  if (!leader_.replica.shape.fenced.empty() && ((counts_keys(call) && has_lost_all_keys(leader_.replica.shape)) ||
+                                                internal_table::misses_moved_keys(leader_.replica, call))) {
     reply.error(kFenced);
     return ReplyDelivery::kWritten;
   }

@@ -11,6 +11,7 @@
 #include "server/commands/fence.h"
 #include "server/commands/index/catalog.h"
 #include "server/commands/keys.h"
+#include "server/commands/keyspaces/row_translation.h"
 #include "server/commands/scripting/script_call.h"
 #include "server/replica/command_runner.h"
 #include "server/resp/messages.h"
@@ -375,10 +376,15 @@ std::string TransactionParticipant::try_lock_at_once(const CommandCall& call) {
 ReplyDelivery TransactionParticipant::lock_keys_and_read(const CommandCall& call, RespWriter& reply,
                                                          const WaitingCommand* waiting, bool may_wait) {
   const TransactionStep step = TransactionStep::of(call.argv);
+  // The key that stands for a whole range may have moved. So the coordinator is told the fences, and checks the others.
+  const bool checks_fences = !replica_.shape.fenced.empty() &&
+                             !(call.spec == &kLockStep && requested_lock_mode(step) == LockMode::kWholeRange &&
+                               replica_.host.level() >= kDatabaseZeroLevel);
   for (const std::string_view key : step.keys) {
     if (!replica_.shape.holds(sharding::key_slot(key), key)) return write_step_reply(reply, kReshaped);
     const auto fences = [&](const std::string& prefix) { return key.starts_with(prefix); };
-    if (std::ranges::any_of(replica_.shape.fenced, fences)) return write_step_reply(reply, error_reply(kFenced));
+    if (checks_fences && std::ranges::any_of(replica_.shape.fenced, fences))
+      return write_step_reply(reply, error_reply(kFenced));
   }
   Holder* holder = step.token.empty() ? locks_.find(step.id) : find_holder_by_step_token(step);
   if (holder != nullptr ? holder->intent_order != 0 : !step.token.empty()) return write_step_reply(reply, kLocksLost);
@@ -489,7 +495,10 @@ ReplyDelivery TransactionParticipant::stage_rows(const CommandCall& call, RespWr
   // Even if the transaction aborts, no later write of these keys may get the same version.
   runner_.evaluator().reserve_versions(piece->last_version);
   Prefixes prefixes;
-  for (Decoder in(piece->keys); in.ok() && !in.at_end();) prefixes.emplace(in.bytes());
+  for (Decoder in(piece->keys); in.ok() && !in.at_end();) {
+    const std::string_view prefix = in.bytes();
+    prefixes.insert(RowTranslation(prefix, replica_.shape.keyspace_id).to_target(prefix));
+  }
   runner_.write_stager().list_rows_of_transaction(step.id, std::move(prefixes));
   const size_t start = reply.size();
   return runner_.conclude(call, reply, start, runner_.run_evaluator(call, reply, waiting), waiting);

@@ -336,8 +336,13 @@ bool RangeRouter::is_single_range_keyspace(KeyspaceId keyspace) const {
 
 Destination RangeRouter::destination(const OwnedCommand& command, RangeId range) {
   if (range == kSystemRange) return {.range = range};
-  if (const KeyspaceId keyspace = command.place().keyspace; is_keyspace_deleted(keyspace))
-    return {Destination::Kind::kGone, {}, deleted_keyspace_error(keyspace)};
+  if (const KeyspaceId keyspace = command.place().keyspace; is_keyspace_deleted(keyspace)) {
+    // As after a split, the session runs the command again as a transaction, which finds the successor.
+    const std::string_view error = deleted_keyspace_error(keyspace);
+    const bool follows = error == kKeyspaceConverted && command.target().kind == ReplyTarget::Kind::kSession &&
+                         node_.level() >= kDatabaseZeroLevel && can_run_as_transaction(*command.spec());
+    return {follows ? Destination::Kind::kConverted : Destination::Kind::kGone, {}, error};
+  }
   if (!goes_by_slot(*command.spec())) {
     const bool gone = has_complete_range_map() && !ranges_.map().has(range);
     return {gone ? Destination::Kind::kGone : Destination::Kind::kRange, range, kReshaped};

@@ -163,7 +163,7 @@ inline bool has_split(const RangeRouter& router, KeyPlace place) {
 // Returns the id of the queue in which a call keeps its order. A client's calls share one queue. Each call of the node
 // itself has its own, so none waits for another.
 inline uint64_t stream_of(const ReplyAddress& address) {
-  return address.kind == ReplyAddress::Kind::kCallback ? uint64_t{1} << 63 | address.id : address.id;
+  return address.kind == ReplyAddress::Kind::kCallback ? kStreamOfCallback | address.id : address.id;
 }
 
 }  // namespace cairn::server

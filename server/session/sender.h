@@ -123,7 +123,7 @@ class CommandSender {
   // Passes a command to the CommandSink. Its reply goes into the slot `sequence`, which was just opened.
   void hand_over(const CommandSpec& spec, Argv argv, KeyPlace place, uint64_t sequence, const Account& account);
   // `included_shas` collects the SHA-1 of each script whose text the transaction has already. That text is left out.
-  std::string queued_script(const QueuedCommand& command, KeyPlace place,
+  std::string queued_script(const QueuedCommand& command, KeyPlace place, bool follows_rules,
                             std::set<std::string, std::less<>>* included_shas = nullptr);
   bool stays_in_slot(const QueuedCommand& script, KeyPlace place, bool runs_alone);
 
@@ -139,7 +139,9 @@ class CommandSender {
   bool deliver_to_reply_slot(uint64_t sequence, std::string_view bytes, Instant at);
   void note_written(KeyPlace place) {
     place.slot == kAcrossRanges || place.needs_all_keys ? written_.add_all(place.keyspace) : written_.add(place);
+    if (place.slot == kAcrossRanges && is_default(place.keyspace)) note_written_behind_rules();
   }
+  void note_written_behind_rules();
   void queue_script_for_cross_range_retry(uint64_t sequence, std::string_view reply);
   void retry_script_across_ranges();
 
@@ -155,6 +157,7 @@ class CommandSender {
   CommandPrefixes prefixes_;
   TracedCommand traced_{client_, hub_, replies_};
   WrittenSlots written_;
+  const uint64_t switches_at_start_ = hub_.keyspaces.switches;
   // Scripts that have used keys outside of their slot and must run again as transactions, by sequence. The value is the
   // call as the leader has returned it. Each waits until the earlier replies have come.
   std::map<uint64_t, std::string> leaving_;

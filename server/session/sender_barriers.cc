@@ -28,6 +28,8 @@ void CommandSender::send_blocking_command(const CommandSpec& spec, Argv argv) {
   std::string text;
   RespWriter reply(text, client_.proto);
   if (for_copies) {
+    // Keys that the connection has written may have moved since.
+    if (hub_.keyspaces.switches != switches_at_start_ && !written_.empty()) note_written_behind_rules();
     CopyRequest request{.certain = sink_.certain_followers(written_)};
     request.parse(argv);
     if (std::ranges::any_of(written_.others(), [](KeyspaceId id) { return consensus::is_convergent(id); })) {
@@ -40,6 +42,13 @@ void CommandSender::send_blocking_command(const CommandSpec& spec, Argv argv) {
     sink_.execute(spec, argv, *place, reply_slot_with_consistency(spec, sequence), client_.proto, reply);
   }
   if (!text.empty()) deliver(sequence, text);
+}
+
+// The session does not learn in which keyspaces a script or a transaction has written, so WAIT asks all of them.
+void CommandSender::note_written_behind_rules() {
+  for (const DatabaseZero::Route& route : hub_.keyspaces.database_zero->routes) {
+    if (route.has_leader) written_.add_all(route.keyspace);
+  }
 }
 
 void CommandSender::unblock_with_acl_error(std::string_view error) {
@@ -76,7 +85,9 @@ bool CommandSender::set_cross_range_barrier_or_hold(const CommandSpec& spec, Arg
 
 // A command that went to the leader now would overtake the transactions of its connection.
 bool CommandSender::choose_sole_range(KeyPlace& place, std::string_view key) const {
-  if (barrier_.kind == Barrier::Kind::kAcross || !places_.can_run_in_single_range(place.keyspace)) return false;
+  if (barrier_.kind == Barrier::Kind::kAcross || place == kAcrossKeyspaces ||
+      !places_.can_run_in_single_range(place.keyspace))
+    return false;
   if (place.slot == kAcrossRanges) place.slot = sharding::key_slot(key);
   return place.needs_all_keys = true;
 }
@@ -85,7 +96,8 @@ bool CommandSender::may_pipeline_behind_cross_range(const Invocation& command) c
   if (!command.known() || !command.has_arity()) return false;
   const CommandSpec& spec = *command.spec;
   const auto is_across = [this](std::optional<KeyPlace> place) {
-    return place && place->slot == kAcrossRanges && !places_.can_run_in_single_range(place->keyspace);
+    return place && place->slot == kAcrossRanges &&
+           (*place == kAcrossKeyspaces || !places_.can_run_in_single_range(place->keyspace));
   };
   if (spec.session == SessionCommand::kExec) return is_across(client_.transaction.place());
   if (spec.session == SessionCommand::kMulti) return true;
@@ -124,6 +136,7 @@ void CommandSender::send_everywhere(const CommandSpec& spec, Argv argv, uint64_t
   if (!set_barrier_or_hold(spec, argv)) return;
   if (spec.form == CommandForm::kAllKeyspaces) place = {};
   if (spec.flags & kWrite) written_.add_all(place.keyspace);
+  if ((spec.flags & kWrite) != 0 && places_.follows_prefix_rules()) note_written_behind_rules();
   const uint64_t sequence = open_reply_slot(spec, argv, place.keyspace);
   if (flushes) hub_.listeners.tracking.flushes(client_.id, sequence);
   if (spec.form == CommandForm::kScan &&

@@ -54,7 +54,8 @@ struct ResolvedScript {
 Result<ResolvedScript> build_internal_script_command(SessionHub& hub, const ClientState& client,
                                                      const KeyLocator& places, const CommandSpec& spec, Argv argv,
                                                      const Selection& selected, KeyspaceId keyspace, uint8_t options,
-                                                     std::string& header, std::vector<std::string_view>& words,
+                                                     bool follows_rules, std::string& header,
+                                                     std::vector<std::string_view>& words,
                                                      std::optional<TrackedCall> tracked = {}) {
   const bool function = spec.form == CommandForm::kFunction, whole = places.is_whole(keyspace);
   const std::string_view bad_count = script_numkeys_error(argv, function);
@@ -71,7 +72,9 @@ Result<ResolvedScript> build_internal_script_command(SessionHub& hub, const Clie
 
   if (only_reads || no_writes) options |= ScriptCall::kOnlyReads;
   if (whole) options |= ScriptCall::kAnySlot;
-  if (places.joins_ranges(keyspace)) options |= ScriptCall::kMayLeave;
+  if (places.joins_ranges(keyspace) ||
+      (follows_rules && places.runs_across_ranges() && hub.keyspaces.database_zero->has_leader(keyspace)))
+    options |= ScriptCall::kMayLeave;
   const bool confined = keyspace != selected.keyspace;
   if (confined) options |= ScriptCall::kConfined;
   const CommandSpec* carrier = (options & ScriptCall::kOnlyReads) != 0 ? &kScriptReadingCommand
@@ -84,6 +87,7 @@ Result<ResolvedScript> build_internal_script_command(SessionHub& hub, const Clie
     call.rights = {client.login.user->name, client.login.user->encoded_selectors, client.id};
   }
   call.tracked = tracked;
+  call.follows_rules = follows_rules;
   header = call.header();
   words.reserve(argv.size() + 1);
   words = {carrier->name, header, found.program.text};
@@ -126,16 +130,22 @@ void CommandSender::send_script(const CommandSpec& spec, Argv argv) {
   const bool sole = place && choose_sole_range(of_sole_range, argv.size() > 3 ? argv[3] : "");
   const bool whole = sole || (place && places_.is_whole(place->keyspace));
   const bool keyless = argv[2] == "0", unplaced = keyless && !whole && !is_ordered(places_.selection().keyspace);
+  const bool follows_rules = places_.follows_prefix_rules();
   std::string header;
   std::vector<std::string_view> resolved_words;
   const Account account{{&spec, nullptr, argv}};
-  const auto resolved = build_internal_script_command(
-      hub_, client_, places_, spec, argv, places_.selection(), place ? place->keyspace : places_.selection().keyspace,
-      unplaced ? ScriptCall::kUnplaced : 0, header, resolved_words, track_next_script(sink_, client_, replies_));
+  const auto resolved = build_internal_script_command(hub_, client_, places_, spec, argv, places_.selection(),
+                                                      place ? place->keyspace : places_.selection().keyspace,
+                                                      unplaced ? ScriptCall::kUnplaced : 0, follows_rules, header,
+                                                      resolved_words, track_next_script(sink_, client_, replies_));
   if (!resolved) return answer_error(resolved.error().message);
   if (!place) return answer_error(places_.apart_error(spec, argv));
   if (!keyless && redirected(spec, *place)) return;
   const CommandSpec& carrier = *resolved->carrier;
+  if (follows_rules && (carrier.flags & kWrite) != 0) {
+    written_.add_all({});
+    note_written_behind_rules();
+  }
   const std::shared_ptr<LongCommand> shared = command_with_shared_text(resolved_words, resolved->shared_text);
   if (shared) hub_.long_command = shared;
   const Argv words = shared ? shared->argv() : resolved_words;
@@ -171,8 +181,9 @@ void CommandSender::queue_script_for_cross_range_retry(uint64_t sequence, std::s
 }
 
 void CommandSender::retry_script_across_ranges() {
-  const auto script = leaving_.extract(replies_.oldest());
-  if (!script) return;
+  // The sequence may be that of one part of a command on several keys.
+  if (leaving_.empty() || replies_.command_of(leaving_.begin()->first) != replies_.oldest()) return;
+  const auto script = leaving_.extract(leaving_.begin());
   Decoder in(script.mapped());
   const KeyPlace place{KeyspaceId{in.u32()}, kAcrossRanges};
   const ReplySlot where{client_.id, script.key(), static_cast<Consistency>(in.u8()), traced_.id()};
@@ -215,7 +226,7 @@ bool CommandSender::stays_in_slot(const QueuedCommand& script, KeyPlace place, b
   (void)read_words(script.words, argv);
   std::string header;
   const auto resolved = build_internal_script_command(hub_, client_, places_, *script.spec, argv, script.selected,
-                                                      place.keyspace, 0, header, words);
+                                                      place.keyspace, 0, false, header, words);
   const auto call = resolved ? ScriptCall::parse(words) : std::nullopt;
   if (!call || hub_.cross_slot_scripts.of(call->program_identity_hash()) == CrossSlotScripts::Kind::kOwnSlot)
     return true;
@@ -224,14 +235,18 @@ bool CommandSender::stays_in_slot(const QueuedCommand& script, KeyPlace place, b
 }
 
 // Encodes a queued script as a part of EXEC. A script that cannot run is encoded as a command that answers its error.
-std::string CommandSender::queued_script(const QueuedCommand& command, KeyPlace place,
+std::string CommandSender::queued_script(const QueuedCommand& command, KeyPlace place, bool follows_rules,
                                          std::set<std::string, std::less<>>* included_shas) {
   std::vector<std::string_view> argv, words;
   (void)read_words(command.words, argv);
   std::string header, out;
   const auto carrier =
       build_internal_script_command(hub_, client_, places_, *command.spec, argv, command.selected, place.keyspace, 0,
-                                    header, words, track_next_script(sink_, client_, replies_));
+                                    follows_rules, header, words, track_next_script(sink_, client_, replies_));
+  if (follows_rules) {
+    written_.add_all({});
+    note_written_behind_rules();
+  }
   if (!carrier) {
     header = ScriptCall{ScriptCall::kFailed, {}}.header();
     words = {kScriptReadingCommand.name, header, carrier.error().message, "0"};

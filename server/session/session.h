@@ -65,6 +65,7 @@ class Session {
   // The client comes from another session, which has answered the commands in `queued` with QUEUED.
   using Queued = std::vector<std::vector<std::string>>;
   void take_over(ClientState client, const Queued& queued);
+  void limit_to_one_keyspace() { client_.sees_one_keyspace = true; }
 
   // Bytes from the client, in any pieces.
   void on_input(std::string_view bytes);

@@ -95,12 +95,20 @@ bool runs_as_script(const Invocation& command) {
   return lists_keys(*command.spec) || ((command.flags() & kInRange) != 0 && key_positions(*command.subcommand).any());
 }
 
-std::string single_command_script(const QueuedCommand& command, bool whole) {
+// A listing that follows the prefix rules brings the rights of its user, because these decide which keys it may show.
+std::string single_command_script(const QueuedCommand& command, bool whole, bool follows_rules,
+                                  const ClientState& client) {
   std::vector<std::string_view> argv;
   (void)read_words(command.words, argv);
   const uint8_t options =
       ScriptCall::kSingleCommand | ScriptCall::kOnlyReads | (whole ? ScriptCall::kAnySlot : ScriptCall::kMayLeave);
-  const std::string header = ScriptCall{options, {}}.header();
+  ScriptCall call{options, {}};
+  call.follows_rules = follows_rules && lists_keys(*command.spec);
+  if (call.follows_rules && client.login.restricted) {
+    call.options |= ScriptCall::kRestricted;
+    call.rights = {client.login.user->name, client.login.user->encoded_selectors, client.id};
+  }
+  const std::string header = call.header();
   const bool has_key = !lists_keys(*command.spec);
   std::string out;
   append_words(out, std::array<std::string_view, 4>{kScriptReadingCommand.name, header, {}, has_key ? "1" : "0"});
@@ -153,12 +161,16 @@ std::optional<KeyPlace> TransactionCommands::join(const CommandSpec& spec, Argv 
   const bool apart = keys && earlier &&
                      (!places.together(*earlier, *keys) ||
                       (is_ordered(keys->keyspace) && client_.transaction.key() != first_key(spec, argv)));
-  if (!keys || (apart && (earlier->keyspace != keys->keyspace || !places.joins_ranges(keys->keyspace)))) {
+  const bool spans = keys && earlier &&
+                     (earlier->keyspace != keys->keyspace || *earlier == kAcrossKeyspaces || *keys == kAcrossKeyspaces);
+  if (!keys || (spans ? !places.joins_keyspaces(earlier->keyspace, keys->keyspace)
+                      : apart && !places.joins_ranges(keys->keyspace))) {
     sender_.answer_error(places.apart_error(spec, argv));
     return std::nullopt;
   }
   if (sender_.redirected(spec, *keys)) return std::nullopt;
-  if (apart) client_.transaction.use_place({keys->keyspace, kAcrossRanges}, {});
+  if (spans || apart)
+    client_.transaction.use_place(spans ? kAcrossKeyspaces : KeyPlace(keys->keyspace, kAcrossRanges), {});
   return keys;
 }
 
@@ -181,7 +193,14 @@ void TransactionCommands::queue(const Invocation& command) {
     return sender_.refuse("ERR Command not allowed inside a transaction");
   if (runs_as_script(command)) return queue_as_script(command);
   const bool of_databases = concerns_databases(spec, argv);
+  // The coordinator of a transaction across keyspaces knows no other database.
+  if (of_databases && client_.transaction.place() == kAcrossKeyspaces &&
+      (spec.session != SessionCommand::kSelect || client_.transaction.uses_other_databases()))
+    return sender_.refuse(kKeysOfOtherKeyspace);
   if (of_databases && spec.session != SessionCommand::kSelect) {
+    const Selection& selected = sender_.places().selection();
+    if (flushes_selected(spec) && selected.number == 0 && !sink_.hub().keyspaces.database_zero->routes.empty())
+      return sender_.refuse(kFlushBesideRule);
     if (!is_default(client_.transaction.place().value_or(KeyPlace()).keyspace))
       return sender_.refuse(kKeysOfOtherKeyspace);
     if (flushes_selected(spec) && sink_.flush_needs_backup({})) return sender_.refuse(kFlushCannotWait);
@@ -227,6 +246,10 @@ void TransactionCommands::queue_as_script(const Invocation& command) {
 bool TransactionCommands::join_all_keys(const CommandSpec& spec) {
   const KeyLocator& places = sender_.places();
   const KeyspaceId keyspace = places.selection().keyspace;
+  if (places.joins_keyspaces(client_.transaction.place().value_or(KeyPlace()).keyspace, {})) {
+    client_.transaction.use_place(kAcrossKeyspaces, {});
+    return true;
+  }
   const KeyPlace all{keyspace, places.is_whole(keyspace) ? uint16_t{0} : kAcrossRanges};
   if (all.slot == kAcrossRanges && !places.joins_ranges(keyspace)) {
     sender_.answer_error(concerns_all_ranges(spec));
@@ -299,6 +322,7 @@ void TransactionCommands::exec(const CommandSpec& spec, const Invocation* once) 
   } else if (std::ranges::any_of(queued, on_any_key) && !sender_.set_barrier_or_hold(*sent.spec, sent.argv)) {
     return;
   }
+  const bool follows_rules = sender_.places().follows_prefix_rules();
   const Transaction transaction = std::exchange(client_.transaction, {});
   if (transaction.failed()) return sender_.answer_error("EXECABORT Transaction discarded because of previous errors.");
   std::string watched;
@@ -327,12 +351,14 @@ void TransactionCommands::exec(const CommandSpec& spec, const Invocation* once) 
   for (const QueuedCommand& command : transaction.commands()) {
     if (!command.in_range()) continue;
     if (command.as_script) {
-      argv.push_back(scripts.emplace_back(single_command_script(command, sender_.places().is_whole(place.keyspace))));
+      argv.push_back(scripts.emplace_back(
+          single_command_script(command, sender_.places().is_whole(place.keyspace), follows_rules, client_)));
       flags |= kRunsScripts;
       continue;
     }
-    argv.push_back(is_script(command) ? scripts.emplace_back(sender_.queued_script(command, place, &carried))
-                                      : command.words);
+    argv.push_back(is_script(command)
+                       ? scripts.emplace_back(sender_.queued_script(command, place, follows_rules, &carried))
+                       : command.words);
     flags |= flags_for_carrier(*command.spec, command.subcommand);
   }
   const Account account{{&spec, nullptr, {}}, &transaction.commands()};
@@ -375,7 +401,7 @@ void TransactionCommands::run_once(const Invocation& sent, const Invocation& com
   QueuedCommand queued{&spec, command.subcommand, {}, false, places.selection()};
   append_words(queued.words, command.argv);
   Token token = token_of(sent.argv[1], std::array{std::string_view(queued.words)}, true).value_or(Token());
-  const std::string resolved = script ? sender_.queued_script(queued, *place) : "";
+  const std::string resolved = script ? sender_.queued_script(queued, *place, places.follows_prefix_rules()) : "";
   token.kept = !script || !is_failed_script(resolved);  // after NOSCRIPT it is free for the EVAL that follows
   token.owner = token_owner(client_.login.user->name);
   token.reads_any = !client_.login.restricted;
@@ -393,6 +419,7 @@ void TransactionCommands::run_once(const Invocation& sent, const Invocation& com
 // ---- CAIRN.IMPORT ----
 
 void TransactionCommands::run_import(const Invocation& command) {
+  client_.sees_one_keyspace = true;
   const Argv argv = command.argv;
   if (argv.size() > kAppliedAt && equals_ignoring_case(argv[1], "APPLY")) return apply_imported(command);
   const bool of_index = argv.size() > 3 && equals_ignoring_case(argv[1], "INDEX");
@@ -437,7 +464,7 @@ void TransactionCommands::apply_imported(const Invocation& sent) {
   if (across) sender_.choose_sole_range(place, first_key(spec, command.argv));
   QueuedCommand queued{&spec, nullptr, {}, false, *selected};
   append_words(queued.words, command.argv);
-  if (script) queued.words = sender_.queued_script(queued, place);
+  if (script) queued.words = sender_.queued_script(queued, place, false);
   const std::string step = ImportStep{ImportStep::key_of_slot(slot), import_number(sent.argv[2]),
                                       static_cast<uint64_t>(previous), static_cast<uint64_t>(offset)}
                                .encode();

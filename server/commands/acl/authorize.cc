@@ -69,7 +69,10 @@ class Hearing {
     int64_t number = 0;
     return !parse_integer(word, number) || number < 0 || number > INT32_MAX || database(static_cast<uint32_t>(number));
   }
-  bool database_of(std::string_view key) { return !selector_.databases() || database(context_.database_of(key)); }
+  bool database_of(std::string_view key) {
+    return !selector_.databases() || (selector_.allows_database(0) && context_.is_also_in_database_zero(key)) ||
+           database(context_.database_of(key));
+  }
 
   bool named_databases() {
     switch (needs_.databases) {

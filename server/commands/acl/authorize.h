@@ -39,6 +39,8 @@ class AccessContext {
   uint32_t selected() const { return selected_; }
   // The database to which the prefix rules give the key.
   virtual uint32_t database_of(std::string_view /*key*/) const { return selected_; }
+  // Whether the key belongs to database 0 too, because a confirmed prefix rule has taken it from there.
+  virtual bool is_also_in_database_zero(std::string_view /*key*/) const { return false; }
   // The other databases to which prefix rules give keys. TS.MRANGE and related commands search them too.
   virtual std::vector<uint32_t> databases_of_rules() const { return {}; }
   virtual bool knows_index(std::string_view /*name*/) const { return true; }

@@ -159,6 +159,10 @@ Answered copy_key(EvalContext& ctx, KeyspaceId from_keyspace, Argv argv, const M
   if (from.has_more_rows() || from.type() == ValueType::kSeries || from.payload.size() > kSmallCopyBytesMax)
     ctx.rows.cache.took_room = true;
   if (from.type() == ValueType::kSeries) {
+    // Under a retention, the rows of a series have deadlines.
+    const KeyspaceId source = keyspace_storing(ctx, argv[1]), target = keyspace_storing(ctx, argv[2]);
+    if (source != target && (has_retention(source) || has_retention(target)))
+      return fail(ctx, "CROSSSLOT a time series cannot be copied into or out of a keyspace with a retention");
     to.drop();
     return copy_series(ctx, from_keyspace, argv, renames);
   }

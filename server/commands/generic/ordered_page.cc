@@ -5,6 +5,7 @@
 #include "server/commands/databases.h"
 #include "server/commands/generic/scan.h"
 #include "server/commands/key_access.h"
+#include "server/commands/keyspaces/known_fences.h"
 #include "server/resp/number.h"
 #include "sharding/key_encoding.h"
 #include "sharding/range_descriptor.h"
@@ -105,6 +106,7 @@ class OrderedPage {
 
 EvalStatus evaluate_ordered_page(EvalContext& ctx, Argv argv) {
   int64_t count = 0;
+  if (argv.size() > kOrderedPageWords && is_known_fences(argv.back())) argv = argv.first(argv.size() - 1);
   if (argv.size() != kOrderedPageWords || !parse_integer(argv[5], count) || count < 1) return fail(ctx, kSyntaxError);
   const std::string_view tag = is_compound(ctx.keyspace) ? argv[1] : std::string_view();
   if (tag.empty() && !is_ordered(ctx.keyspace)) return fail(ctx, kSyntaxError);
@@ -171,7 +173,7 @@ std::vector<std::string> make_ordered_page_command(std::string_view routing_key,
           std::string(type)};
 }
 
-const CommandSpec kOrderedPageCommand =
-    internal_command("\x01ORDERED", kOrderedPageWords, kReadOnly | kPlacedByArgument, &evaluate_ordered_page);
+const CommandSpec kOrderedPageCommand = internal_command("\x01ORDERED", -static_cast<int>(kOrderedPageWords),
+                                                         kReadOnly | kPlacedByArgument, &evaluate_ordered_page);
 
 }  // namespace cairn::server

@@ -13,6 +13,8 @@
 #include "server/commands/hash/hash_commands.h"
 #include "server/commands/hash/hash_elements.h"
 #include "server/commands/hash/hash_fields.h"
+#include "server/commands/keyspaces/database_zero.h"
+#include "server/commands/keyspaces/known_fences.h"
 #include "server/commands/rows/glob.h"
 #include "sharding/key_encoding.h"
 #include "sharding/slot.h"
@@ -210,8 +212,9 @@ EvalStatus scan_range(EvalContext& ctx, Argv argv) {
   uint64_t cursor = 0;
   int64_t count = 0;
   const bool compound = is_compound(ctx.keyspace);
-  if (argv.size() != (compound ? 6U : 5U) || !parse_scan_cursor(argv[1], cursor).empty() ||
-      !parse_integer(argv[2], count)) {
+  const size_t words = compound ? 6 : 5;
+  if (argv.size() == words + 1 && is_known_fences(argv.back())) argv = argv.first(words);
+  if (argv.size() != words || !parse_scan_cursor(argv[1], cursor).empty() || !parse_integer(argv[2], count)) {
     return fail(ctx, kSyntaxError);
   }
   options.count = static_cast<uint64_t>(std::max<int64_t>(count, 1));
@@ -329,12 +332,22 @@ uint64_t cursor_at_position(KeyspaceId keyspace, uint32_t level, uint64_t positi
 }
 
 uint64_t position_of_cursor(KeyspaceId keyspace, uint32_t level, uint64_t cursor) {
-  if (is_kept_cursor(cursor)) return 0;
+  if (is_kept_cursor(cursor) || (is_default(keyspace) && is_stamped_cursor(cursor))) return 0;
   const uint64_t position = cursor & ~kCursorByTags;
   if (position >= kScanCursorEnd) return kScanCursorEnd - 1;  // As in Redis, any number is a cursor.
   const bool is_foreign =
       position != cursor ? !is_compound(keyspace) : cursor_at_position(keyspace, level, position) != cursor;
   return is_foreign ? position & kSlotOfCursor : position;
+}
+
+uint64_t stamp_of_cursors(std::span<const KeyspaceId> keyspaces, uint64_t switches) {
+  constexpr uint64_t kStamps = kStampOfCursor / kScanCursorEnd;
+  return std::ranges::all_of(keyspaces, &has_positions) ? 0 : ((switches % kStamps) + 1) * kScanCursorEnd;
+}
+
+uint64_t position_of_stamped_cursor(uint64_t cursor, uint64_t stamp) {
+  const bool is_current = is_stamped_cursor(cursor) && (cursor & kStampOfCursor) == stamp;
+  return position_of_cursor({}, kDatabaseZeroLevel, is_current ? cursor & ~kStampOfCursor : cursor);
 }
 
 uint64_t cursor_of_row(std::string_view row_key) {
@@ -343,6 +356,10 @@ uint64_t cursor_of_row(std::string_view row_key) {
   for (size_t at = kPositionAt; at < kPositionAt + kCursorBytes; ++at)
     cursor = cursor << 8 | (at < row_key.size() ? static_cast<uint8_t>(row_key[at]) : 0U);
   return cursor;
+}
+
+uint64_t position_of_key(std::string_view key) {
+  return uint64_t{sharding::key_slot(key)} << 32U | sharding::key_hash({}, key);
 }
 
 std::string row_before_cursor(KeyspaceId keyspace, uint64_t cursor) {
@@ -404,7 +421,8 @@ std::string_view parse_cluster_scan(Argv argv, uint64_t& cursor, ScanOptions& pa
   if (at != behind || error != std::errc()) return kInvalidCursor;
   const uint16_t slot = sharding::key_slot(text);
   if (position == 0) position = uint64_t{slot} << 32;  // as Valkey goes to the next node: the beginning of the slot
-  if ((position & ~kCursorByTags) >= kScanCursorEnd && !is_kept_cursor(position)) return kInvalidCursor;
+  if ((position & ~kCursorByTags) >= kScanCursorEnd && !is_kept_cursor(position) && !is_stamped_cursor(position))
+    return kInvalidCursor;
   if (slot_of_cursor(position) != slot || slot != parsed.slot.value_or(slot)) return kInvalidCursor;
   cursor = position;
   return {};

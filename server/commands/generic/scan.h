@@ -5,6 +5,7 @@
 // have one position, so a page that ends among them names its last row too, and that is kept under a drawn cursor.
 #pragma once
 
+#include <span>
 #include <string>
 #include <string_view>
 
@@ -25,6 +26,9 @@ constexpr uint64_t kept_cursor(uint16_t slot, uint64_t random) {
 // The bit of a cursor that a compound keyspace has given out. Within a slot, its positions follow the hash of the tag
 // instead of that of the key, so they mean something else after a conversion.
 inline constexpr uint64_t kCursorByTags = uint64_t{1} << 51;
+// The bits of a cursor of database 0 that tell after which key move it was given out.
+inline constexpr uint64_t kStampOfCursor = kCursorByTags - kScanCursorEnd;
+constexpr bool is_stamped_cursor(uint64_t cursor) { return cursor >= kScanCursorEnd && cursor < kCursorByTags; }
 
 // Returns the cursor that a client gets for a position. `level` is that of the cluster.
 uint64_t cursor_at_position(KeyspaceId keyspace, uint32_t level, uint64_t position);
@@ -32,8 +36,16 @@ uint64_t cursor_at_position(KeyspaceId keyspace, uint32_t level, uint64_t positi
 // enough to miss no key. The result is below kScanCursorEnd.
 uint64_t position_of_cursor(KeyspaceId keyspace, uint32_t level, uint64_t cursor);
 
+// A SCAN of database 0 passes all `keyspaces` that have positions side by side, so no move between those disturbs it.
+// The others follow afterwards. If keys leave one of them meanwhile, they may land behind the cursor. So while a SCAN
+// has such keyspaces ahead, its cursors carry a stamp that changes with each move, and an outdated one starts over.
+uint64_t stamp_of_cursors(std::span<const KeyspaceId> keyspaces, uint64_t switches);
+constexpr uint64_t stamped_cursor(uint64_t position, uint64_t stamp) { return position == 0 ? 0 : position | stamp; }
+uint64_t position_of_stamped_cursor(uint64_t cursor, uint64_t stamp);
+
 // Returns the position of a row, or of the bound of a range, in a keyspace that is not ordered.
 uint64_t cursor_of_row(std::string_view row_key);
+uint64_t position_of_key(std::string_view key);  // The position of its rows in a hash keyspace.
 // Returns what lies just before the rows of that position. In an ordered keyspace that is the start of all rows.
 std::string row_before_cursor(KeyspaceId keyspace, uint64_t cursor);
 // The next meta rows behind `start_after`, with as much of their values as is_shown() needs.

@@ -18,6 +18,18 @@ constexpr std::pair<char, uint32_t> kEventLetters[] = {
     {'s', kSetEvent},          {'h', kHashEvent},      {'z', kSortedSetEvent}, {'x', kExpiredEvent},
     {'e', kEvictedEvent},      {'t', kStreamEvent},    {'d', kModuleEvent},    {'n', kNewKeyEvent},
     {'K', kOnKeyspaceChannel}, {'E', kOnEventChannel}, {'m', kKeyMissEvent}};
+
+// The events of a key that a confirmed prefix rule has taken from database 0 stay on the channels of that database.
+// They are not repeated under the number of the keyspace, because many subscribers listen to all databases.
+uint32_t database_of_events(const EvalContext& ctx, std::string_view key) {
+  const uint32_t selected = selected_database_number(ctx);
+  const bool spans = ctx.rows.spanned != nullptr;
+  if (!spans && (ctx.rows.range == nullptr || is_default(ctx.rows.range->keyspace_id))) return selected;
+  const std::shared_ptr<const DatabaseZero> database = ctx.rows.audience->database_zero();
+  const DatabaseZero::Route* route = database->route_of(key);
+  if (route == nullptr || (!spans && route->keyspace != ctx.rows.range->keyspace_id)) return selected;
+  return route->is_confirmed ? 0 : route->number;
+}
 }  // namespace
 
 std::optional<uint32_t> parse_event_classes(std::string_view letters) {
@@ -45,9 +57,10 @@ uint32_t event_classes_needed_by_feed(const sharding::RangeDescriptor& range) {
 }
 
 void send_feed_event(EvalContext& ctx, EventClass event_class, std::string_view event, std::string_view key) {
-  if (ctx.rows.range == nullptr || ctx.rows.range->feed.empty()) return;
-  if (const Feed feed = Feed::decode(ctx.rows.range->feed);
-      (feed.classes & event_class) != 0 && key.starts_with(feed.prefix))
+  if (ctx.rows.range == nullptr) return;
+  const std::string& settings = ctx.rows.spanned != nullptr ? ctx.rows.spanned->feed_of(key) : ctx.rows.range->feed;
+  if (settings.empty()) return;
+  if (const Feed feed = Feed::decode(settings); (feed.classes & event_class) != 0 && key.starts_with(feed.prefix))
     ctx.rows.notices.push_back({Notice::Kind::kFeedEvent, std::string(key), std::string(event), 0, ctx.database});
 }
 
@@ -65,13 +78,14 @@ void force_entry_for_feed_events(RowView& rows) {
 void emit_keyspace_event(EvalContext& ctx, EventClass event_class, std::string_view event, std::string_view key) {
   // The old rows of a key that has moved may expire before they are deleted.
   if (ctx.keyspace == kCursorKeyspace || is_key_routed_to_other_keyspace(ctx, key)) return;
-  if (ctx.rows.range != nullptr && !ctx.rows.range->feed.empty()) {
+  if (ctx.rows.spanned != nullptr || (ctx.rows.range != nullptr && !ctx.rows.range->feed.empty())) {
     send_feed_event(ctx, event_class, event, key);
     if ((ctx.rows.audience->events() & event_class) == 0) return;
   }
+  const uint32_t database = database_of_events(ctx, key);
   const auto send = [&](EventClass on, std::string_view prefix, std::string_view name, std::string_view data) {
     if ((ctx.rows.events & on) == 0) return;
-    std::string channel = (std::string(prefix) + std::to_string(selected_database_number(ctx)) + "__:").append(name);
+    std::string channel = (std::string(prefix) + std::to_string(database) + "__:").append(name);
     if (ctx.rows.audience->count_receivers(Notice::Kind::kMessage, channel) == 0) return;
     ctx.rows.notices.push_back(
         {.name = std::move(channel), .data = std::string(data), .slot = sharding::key_slot(key)});

@@ -5,16 +5,18 @@
 #include <atomic>
 #include <functional>
 #include <map>
+#include <memory>
 #include <mutex>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "server/commands/keyspaces/database_zero.h"
 #include "server/commands/rows/notice.h"
 
 namespace cairn::server {
 
-// Thread safety: the range loop changes it. Long commands call the first four functions from their threads.
+// Thread safety: the range loop changes it. Long commands call the first five functions from their threads.
 class SubscriberCounts {
  public:
   // Subscriptions that get a message of this kind, patterns included.
@@ -23,6 +25,11 @@ class SubscriberCounts {
   // The classes of keyspace notifications (events.h); none while nobody has subscribed to anything.
   uint32_t events() const {
     return any(Topic::kChannel) || any(Topic::kPattern) ? events_.load(std::memory_order_relaxed) : 0;
+  }
+  // The prefix rules, which decide on the channels of which database a key's events are sent. It is never null.
+  std::shared_ptr<const DatabaseZero> database_zero() const {
+    const auto held = lock();
+    return database_zero_;
   }
   // Notes that a script or a transaction has published a message that has receivers.
   void note_script_message() const { has_script_message_.store(true, std::memory_order_relaxed); }
@@ -38,6 +45,10 @@ class SubscriberCounts {
   [[nodiscard]] std::unique_lock<std::mutex> lock() const { return std::unique_lock(mutex_); }
 
   void set_events(uint32_t events) { events_ = events; }
+  void set_database_zero(std::shared_ptr<const DatabaseZero> database) {
+    const auto held = lock();
+    database_zero_ = std::move(database);
+  }
   void set_subscriber_count(NodeId node, Topic topic, std::string_view name, uint64_t listeners);
   void remove_node(NodeId node);
 
@@ -55,8 +66,9 @@ class SubscriberCounts {
   void visit_receivers(Notice::Kind kind, std::string_view channel, Visit visit) const;
   void update_active_topics_mask();
 
-  mutable std::mutex mutex_;  // It guards changes of `names_`, and reads by other threads.
+  mutable std::mutex mutex_;  // It guards changes of the next two members, and reads by other threads.
   std::array<Names, kTopics> names_;
+  std::shared_ptr<const DatabaseZero> database_zero_ = std::make_shared<DatabaseZero>();
   std::atomic<uint32_t> topics_ = 0;  // A bit for each topic that has listeners.
   std::atomic<uint32_t> events_ = 0;
   mutable std::atomic<bool> has_script_message_ = false;

@@ -6,12 +6,14 @@
 #include <cstdint>
 #include <functional>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
 #include "base/lazy_queue.h"
+#include "base/types.h"
 #include "base/work_memory.h"
 #include "server/commands/rows/level.h"
 #include "server/commands/rows/notice.h"
@@ -40,6 +42,9 @@ class ConvergentRowSteps;
 class LeaderDuties;
 class BulkWriter;
 class RemoteKeys;
+class SpannedKeyspaces;
+struct CommandSpec;
+struct DatabaseZero;
 
 using RowVisit = std::function<bool(std::string_view key, std::string_view value)>;
 
@@ -230,6 +235,7 @@ class RowView : public RowLimits {
   BulkWriter* const bulk;
   RemoteKeys* const remote;
   const bool across_ranges = remote != nullptr;  // The view has the keys of all ranges in the keyspace of `range`.
+  const SpannedKeyspaces* spanned = nullptr;     // Not null: it has the keys of other keyspaces too.
 
   // set_retention() sets these fields.
   uint64_t retention_ms = 0;     // The samples of time series stay so long by the range's clock. 0: for ever.
@@ -298,11 +304,26 @@ class RemoteKeys {
  public:
   virtual ~RemoteKeys() = default;
   // A page of meta rows, for a script that lists keys. The view may leave out the keys that do not match `pattern`.
-  // The page may end before it is full; then `end.reached` need not be the key of a row.
+  // The page may end before it is full; then `end.reached` need not be the key of a row. It may be of any keyspace
+  // that the view spans.
   virtual RowState page_of_keys(const storage::RowPage& page, std::string_view pattern, const RowVisit& visit,
                                 RowView::PageEnd& end) = 0;
   // A script has called use_key() for all keys of its next command. The view may fetch them together.
   virtual void await_used_keys() = 0;
+};
+
+// What a view owes if it has all keys of database 0. Commands see them as if they were in the keyspace of the
+// evaluation.
+class SpannedKeyspaces {
+ public:
+  virtual ~SpannedKeyspaces() = default;
+  virtual const DatabaseZero& database() const = 0;
+  virtual KeyspaceId keyspace_of(std::string_view key) const = 0;      // The keyspace that stores the key.
+  virtual const std::string& feed_of(std::string_view key) const = 0;  // The encoded feed of that keyspace.
+  // Gives the view the size limit and the retention of the keyspaces that have the command's keys. Returns an error if
+  // the command cannot run across keyspaces, and otherwise nothing.
+  virtual std::string_view apply_settings(RowView& rows, const CommandSpec& spec,
+                                          std::span<const std::string_view> argv) const = 0;
 };
 
 }  // namespace cairn::server

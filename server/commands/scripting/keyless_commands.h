@@ -11,5 +11,9 @@ std::string_view memory_usage_error(Argv argv);  // Checks the options of MEMORY
 // Evaluates a command without keys for a script. Its name and arity must have been checked. `whole` says that the range
 // has all keys. A command that lists keys requires a view with all keys of its keyspace.
 EvalStatus evaluate_keyless(EvalContext& ctx, const CommandSpec& spec, Argv argv, bool whole);
+// Evaluates a command that lists keys, on all keyspaces of `database`. Requires: the view spans database 0.
+EvalStatus evaluate_listing(EvalContext& ctx, const CommandSpec& spec, Argv argv, const DatabaseZero& database);
+// Returns the glob pattern of a command that lists keys, which is `*` if it has none or its arguments are wrong.
+std::string_view pattern_of_listing(const CommandSpec& spec, Argv argv);
 
 }  // namespace cairn::server

@@ -11,6 +11,8 @@ namespace {
 constexpr int kKeyCountAt = 3;
 // All bits of the options are taken. No call has both of these, so together they say that a TrackedCall follows.
 constexpr uint8_t kTrackedBits = ScriptCall::kFailed | ScriptCall::kSingleCommand;
+// This stands in front of the prefixes. It would be the length of an empty one, which no rule has.
+constexpr char kFollowsRulesMark = '\0';
 
 EvalStatus evaluate_script(EvalContext& ctx, Argv argv) {
   const auto call = ScriptCall::parse(argv);
@@ -40,6 +42,7 @@ std::string ScriptCall::header() const {
   if (tracked) {
     for (const uint64_t number : {tracked->session, tracked->sequence, tracked->changes}) put_varint(out, number);
   }
+  if (follows_rules) out += kFollowsRulesMark;
   return out += prefixes;
 }
 
@@ -68,6 +71,8 @@ std::optional<ScriptCall> ScriptCall::parse(Argv argv) {
   }
   if (!in.ok() || static_cast<size_t>(keys) > rest.size()) return std::nullopt;
   call.prefixes = in.rest();
+  call.follows_rules = call.prefixes.starts_with(kFollowsRulesMark);
+  if (call.follows_rules) call.prefixes.remove_prefix(1);
   call.allows_oom = argv[0] == kScriptDeletingCommand.name;
   call.keys = rest.first(static_cast<size_t>(keys));
   call.arguments = rest.subspan(call.keys.size());

@@ -45,6 +45,9 @@ struct ScriptCall {
   // Set if the caller caches the result (CLIENT TRACKING). The script then reports the keys that it reads.
   std::optional<TrackedCall> tracked = {};
   bool allows_oom = false;  // The script has the flag `allow-oom`. The name of its command tells that.
+  // The script runs in database 0, which has prefix rules. With kMayLeave, it answers kLeavesSlot at a key of another
+  // keyspace too.
+  bool follows_rules = false;
 
   bool is_key_in_allowed_prefixes(std::string_view key) const;
   // Identifies the call's program. Calls with a {tag} have an identity of their own.

@@ -11,6 +11,7 @@
 #include "server/commands/import.h"
 #include "server/commands/key_access.h"
 #include "server/commands/keys.h"
+#include "server/commands/keyspaces/database_zero.h"
 #include "server/commands/leaving.h"
 #include "server/commands/messages/subscriber_counts.h"
 #include "server/commands/scripting/keyless_commands.h"
@@ -57,6 +58,26 @@ auto keys_of(const Invocation& command) {
   const SubcommandSpec* sub = (command.flags() & kInRange) != 0 ? command.subcommand : nullptr;
   return sub != nullptr ? key_positions(*sub) : key_positions(*command.spec);
 }
+
+// Tells the ACL where the keys of a script in database 0 lie. A key without a route has the database `otherwise`.
+class RuleContext final : public acl::AccessContext {
+ public:
+  RuleContext(const DatabaseZero& database, uint32_t otherwise)
+      : AccessContext(0), database_(database), otherwise_(otherwise) {}
+
+  uint32_t database_of(std::string_view key) const override {
+    const DatabaseZero::Route* route = database_.route_of(key);
+    return route != nullptr ? route->number : otherwise_;
+  }
+  bool is_also_in_database_zero(std::string_view key) const override {
+    const DatabaseZero::Route* route = database_.route_of(key);
+    return route != nullptr && route->is_confirmed;
+  }
+
+ private:
+  const DatabaseZero& database_;
+  uint32_t otherwise_;
+};
 
 class ScriptRun final : private lua::Host {
  public:
@@ -113,12 +134,18 @@ class ScriptRun final : private lua::Host {
     const size_t start = reply.size(), written = ctx_.rows.written().bytes;
     const Invocation command = look_up(argv);
     const CommandSpec* spec = command.spec;
+    if (spanned_ != nullptr && command.known() && command.has_arity()) {
+      if (const std::string_view error = spanned_->apply_settings(ctx_.rows, *spec, argv); !error.empty())
+        return refuse(error);
+    }
     if (const std::string error = objection(command); !error.empty()) {
       reply.error(error);
       calls_.count_command(command, false, std::string_view(text).substr(start));
       return true;
     }
     if ((command.flags() & kDenyOom) != 0 && !check_disk_space()) return false;
+    if (has_fences_or_is_confined() && can_leave_keyspace() && needs_other_keyspace(command))
+      return request_cross_range_retry();
     if (lists_keys(*spec) && !sees_all_keys() && !ctx_.rows.across_ranges) return request_cross_range_retry();
     if (lists_keys(*spec) && !std::exchange(ctx_.rows.listed_keys, true) && ctx_.rows.leader != nullptr &&
         !ctx_.rows.leader->use_all_keys())
@@ -162,6 +189,13 @@ class ScriptRun final : private lua::Host {
   }
 
   EvalStatus evaluate(EvalContext& ctx, const CommandSpec& spec, Argv argv) const {
+    if (spanned_ != nullptr && lists_keys(spec)) {
+      const auto allows = [this](uint32_t number) {
+        const auto allows_it = [number](const acl::Selector& one) { return one.allows_database(number); };
+        return selectors_ == nullptr || std::ranges::any_of(*selectors_, allows_it);
+      };
+      return evaluate_listing(ctx, spec, argv, spanned_->database().as_seen_by(allows));
+    }
     if (spec.evaluate == nullptr || spec.place == CommandPlace::kEverywhere)
       return evaluate_keyless(ctx, spec, argv, sees_all_keys() && !in_foreign_keyspace());
     const Answered answered = admit(ctx, spec, argv);
@@ -189,9 +223,16 @@ class ScriptRun final : private lua::Host {
   }
 
   std::optional<acl::Denial> denial_of(const Invocation& command) const {
-    return selectors_ == nullptr
-               ? std::nullopt
-               : acl::find_command_acl_denial(*selectors_, command, acl::AccessContext(selected_database_number(ctx_)));
+    if (selectors_ == nullptr) return std::nullopt;
+    const uint32_t selected = selected_database_number(ctx_);
+    if (spanned_ != nullptr)
+      return acl::find_command_acl_denial(*selectors_, command, RuleContext(spanned_->database(), 0));
+    if (!call_.follows_rules || ctx_.database != 0)
+      return acl::find_command_acl_denial(*selectors_, command, acl::AccessContext(selected));
+    // A node that does not know the rules yet cannot tell whether they are confirmed.
+    const std::shared_ptr<const DatabaseZero> rules = known_rules();
+    return acl::find_command_acl_denial(*selectors_, command,
+                                        RuleContext(*rules, rules->routes.empty() ? selected : 0));
   }
 
   std::string deny(const acl::Denial& denial) {
@@ -207,6 +248,37 @@ class ScriptRun final : private lua::Host {
   bool has(ScriptCall::Option option) const { return (call_.options & option) != 0; }
 
   bool sees_all_keys() const { return has(ScriptCall::kAnySlot) || ctx_.rows.has_all_keys; }
+
+  std::shared_ptr<const DatabaseZero> known_rules() const {
+    return ctx_.rows.audience != nullptr ? ctx_.rows.audience->database_zero() : std::make_shared<DatabaseZero>();
+  }
+
+  // Whether the script can run again as a transaction across keyspaces, which knows no other database than 0.
+  bool can_leave_keyspace() const {
+    // The client's node may not know the rules yet. But a sharded `default` has no other database than 0.
+    const bool is_in_default = is_default(ctx_.keyspace) && !has(ScriptCall::kConfined) && !has(ScriptCall::kAnySlot) &&
+                               ctx_.rows.level >= kDatabaseZeroLevel;
+    return (call_.follows_rules || is_in_default) && has(ScriptCall::kMayLeave) && !ctx_.rows.across_ranges &&
+           ctx_.rows.databases.entered <= only_database(0);
+  }
+
+  bool has_fences_or_is_confined() const {
+    return has(ScriptCall::kConfined) || (ctx_.rows.range != nullptr && !ctx_.rows.range->fenced.empty());
+  }
+
+  // Whether the command may use keys of other keyspaces than that of the range, although it does not name them.
+  bool needs_other_keyspace(const Invocation& command) const {
+    const CommandSpec& spec = *command.spec;
+    const auto is_fenced_in_part = [this](std::string_view head) {
+      const auto overlaps = [head](const std::string& prefix) {
+        return prefix.starts_with(head) || head.starts_with(prefix);
+      };
+      return std::ranges::any_of(ctx_.rows.range->fenced, overlaps);
+    };
+    if (spec.session == SessionCommand::kSelect) return has(ScriptCall::kConfined);
+    if (!lists_keys(spec)) return std::ranges::any_of(sort_pattern_prefixes(spec, command.argv), is_fenced_in_part);
+    return has(ScriptCall::kConfined) || is_fenced_in_part(literal_head_of(pattern_of_listing(spec, command.argv)));
+  }
 
   // Whether the script's transaction runs in a keyspace that has no keys of the selected database.
   bool in_foreign_keyspace() const { return has(ScriptCall::kConfined) && call_.prefixes.empty(); }
@@ -229,10 +301,16 @@ class ScriptRun final : private lua::Host {
         ctx_.rows.cache.storage_refusal != StorageRefusal::kNone)
       return std::string(error_for(ctx_.rows.cache.storage_refusal));
     has_called_write_ = has_called_write_ || (flags & kWrite) != 0;
-    return lists_keys(*command.spec) ? objection_to_listing(command.spec->name) : "";
+    return lists_keys(*command.spec) ? objection_to_listing(command) : "";
   }
 
-  std::string objection_to_listing(std::string_view name) const {
+  std::string objection_to_listing(const Invocation& command) const {
+    const std::string_view name = command.spec->name;
+    const bool is_of_database_zero = call_.follows_rules || selected_database_number(ctx_) == 0;
+    if (is_of_database_zero && ctx_.database == 0 && !ctx_.rows.across_ranges && !can_leave_keyspace() &&
+        !known_rules()->stays_in_default(pattern_of_listing(*command.spec, command.argv)))
+      return "ERR " + std::string(name) +
+             " concerns the keyspaces behind prefix rules, which this transaction cannot reach";
     if (in_foreign_keyspace())
       return "ERR " + std::string(name) + " cannot list the selected keyspace: the transaction runs in another one";
     if (!sees_all_keys() && !has(ScriptCall::kMayLeave) && !ctx_.rows.across_ranges)
@@ -243,7 +321,9 @@ class ScriptRun final : private lua::Host {
   void show(Argv argv) {
     if (ctx_.rows.audience == nullptr || !ctx_.rows.audience->any(Topic::kCommands)) return;
     append_words(
-        ctx_.rows.notices.emplace_back(Notice{.kind = Notice::Kind::kCommand, .number = selected_database_number(ctx_)})
+        ctx_.rows.notices
+            .emplace_back(Notice{.kind = Notice::Kind::kCommand,
+                                 .number = call_.follows_rules ? ctx_.database : selected_database_number(ctx_)})
             .data,
         argv);
   }
@@ -253,19 +333,23 @@ class ScriptRun final : private lua::Host {
     const CommandSpec& spec = *command.spec;
     const Argv argv = command.argv;
     if (spec.place == CommandPlace::kHome) return true;  // channels are no keys
+    const auto is_allowed = [this](std::string_view key) {
+      return spanned_ != nullptr || call_.is_key_in_allowed_prefixes(key);
+    };
     bool first = true, free = true, elsewhere = false, foreign = false;
     const bool ordered = is_ordered(ctx_.keyspace), any_slot = sees_all_keys() || ctx_.rows.across_ranges;
     for_each_key(keys_of(command), argv, [&](std::string_view key) {
       const uint16_t own = sharding::key_slot(key);
       if (std::exchange(first, false)) slot = own;
-      foreign = foreign || !call_.is_key_in_allowed_prefixes(key) || is_key_routed_to_other_keyspace(ctx_, key);
+      foreign = foreign || !is_allowed(key) || is_key_routed_to_other_keyspace(ctx_, key);
       elsewhere = elsewhere || (ordered ? call_.keys.empty() || key != call_.keys[0] : own != ctx_.slot);
       if (!first_slot_) first_slot_ = own;
       if (own != first_slot_) ctx_.rows.crossed_slots = true;
       if (any_slot || !elsewhere) free = ctx_.rows.use_key(key) && free;
     });
-    for (const std::string_view head : sort_pattern_prefixes(spec, argv))
-      foreign = foreign || !call_.is_key_in_allowed_prefixes(head);
+    for (const std::string_view head : sort_pattern_prefixes(spec, argv)) foreign = foreign || !is_allowed(head);
+    if (foreign && can_leave_keyspace()) return request_cross_range_retry();
+    if (foreign && spanned_ != nullptr) return refuse(kKeysWithoutLeader);
     if (foreign) return refuse("ERR the script uses a key of another keyspace than its own; nothing was changed");
     elsewhere =
         elsewhere || (reads_by_pattern(spec) && !sort_patterns_stay_in_slot(spec, argv, {ctx_.keyspace, ctx_.slot}));
@@ -319,6 +403,9 @@ class ScriptRun final : private lua::Host {
   EvalContext& ctx_;
   const ScriptCall& call_;
   const SharedSelectors selectors_ = cached_caller_acl_selectors(call_);
+  // Not null: the script can use all keys of database 0. One that was queued after a SELECT stays confined.
+  const SpannedKeyspaces* const spanned_ =
+      call_.follows_rules || !has(ScriptCall::kConfined) ? ctx_.rows.spanned : nullptr;
   const RowView::Effects effects_start_;
   bool has_called_write_ = false;
   size_t notices_counted_;

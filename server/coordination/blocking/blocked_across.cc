@@ -64,8 +64,8 @@ void BlockedAcross::await_key_changes(const KeyMoments& moments) {
     append_words(marks.try_emplace(moment.range, name, "").first->second.second,
                  std::array<std::string_view, 2>{name, mark});
   }
-  const TransactionStepSender sender = transactions_.make_step_sender(call_.place.keyspace);
   for (const auto& [range, of_range] : marks) {
+    const TransactionStepSender sender = transactions_.make_step_sender(call_.place.keyspace, of_range.first);
     std::string client;
     ClientId{node_.identity.node, node_.identity.incarnation.value, call_.target.id}.encode(client);
     put_varint(client, range);  // This keeps the ids distinct if two of the ranges have merged since.

@@ -5,6 +5,7 @@
 #include "server/coordination/blocking/blocked_across.h"
 #include "server/resp/messages.h"
 #include "server/session/connection/key_locator.h"
+#include "server/session/session.h"
 
 namespace cairn::server {
 
@@ -23,6 +24,9 @@ void BlockedOnMovingKeys::block_in_present_keyspace() {
   const std::vector<std::string_view> argv(words_.begin(), words_.end());
   ClientState client;
   client.selected = {0, choices.successor_of(call_.place.keyspace), call_.place.database};
+  // The keys may have left the keyspace that the rules chose, so the search begins at the one that the client selected.
+  if (const Session* session = sink_.hub().find(call_.target.id))
+    client.selected.keyspace = choices.successor_of(session->client().selected.keyspace);
   const KeyLocator locator(client, sink_, choices);
   const std::optional<KeyPlace> place = locator.of_keys(*call_.spec, argv);
   const std::optional<Wait> wait = parse_blocking_wait(*call_.spec, argv);
@@ -30,10 +34,12 @@ void BlockedOnMovingKeys::block_in_present_keyspace() {
   // The same range is asked again after a pause without a switch. But a range that keeps refusing must not hold a
   // command far beyond its timeout.
   const bool may_ask_again = has_seen_move_ && (!end_ || loop_.now() < deadline_ + kLongestDelayOfTimeout);
-  if (consensus::is_convergent(place->keyspace) || (place->keyspace == call_.place.keyspace && !may_ask_again))
+  if (consensus::is_convergent(place->keyspace) ||
+      (place->keyspace == call_.place.keyspace && *place != kAcrossKeyspaces && !may_ask_again))
     return unblock_with_reply(error_reply(kFenced));
   remove_from_table();
-  const CommandCall call{call_.spec, argv, *place, call_.proto, call_.target};
+  const KeyPlace found = *place == kAcrossKeyspaces ? KeyPlace({}, kAcrossRanges) : *place;
+  const CommandCall call{call_.spec, argv, found, call_.proto, call_.target};
   if (place->slot == kAcrossRanges)
     return table_.add_and_start_first_attempt(
         std::make_shared<BlockedAcross>(table_, shared_.transactions, call, deadline_));

@@ -1,6 +1,7 @@
 #include "server/coordination/clients/command_router.h"
 
 #include <algorithm>
+#include <set>
 
 #include "server/call/standstill.h"
 #include "server/cluster/state/data_plane_metrics.h"
@@ -182,9 +183,12 @@ bool CommandRouter::execute(const CommandSpec& spec, Argv argv, KeyPlace place, 
                             RespWriter& reply) {
   CommandCall call{&spec,          argv, place, static_cast<uint8_t>(proto), target_of(where), &hub_.long_command,
                    where.served_at};
+  // From here on, kAcrossKeyspaces needs no distinction. A command that a range has sent back may have outlived its
+  // keyspace.
+  if (place.slot == kAcrossRanges) call.place = {hub_.keyspaces.successor_of(place.keyspace), kAcrossRanges};
   counters_.commands.add_owned();
   if (hub_.key_sample.count()) [[unlikely]]
-    hub_.key_sample.record(spec, argv, place, loop_.now());
+    hub_.key_sample.record(spec, argv, call.place, loop_.now());
   const bool waits = (spec.flags & kBlocking) != 0 && parse_blocking_wait(spec, argv);
   const Way way = place.slot == kAcrossRanges                ? Way::kAcrossRanges
                   : consensus::is_convergent(place.keyspace) ? Way::kConvergent
@@ -260,7 +264,7 @@ bool CommandRouter::start_blocking_command(const CommandCall& call) {
 }
 
 bool CommandRouter::can_be_acked_before_commit(const WrittenSlots& written) const {
-  const auto weak = [&](KeyspaceId id) { return is_weak(node_.gate(id).mode); };
+  const auto weak = [&](KeyspaceId id) { return is_weak(node_.gate(hub_.keyspaces.successor_of(id)).mode); };
   return written.early() || weak({}) || std::ranges::any_of(written.others(), weak);
 }
 
@@ -283,7 +287,9 @@ bool CommandRouter::await_copies(const CopyRequest& request, const WrittenSlots&
   for (const sharding::RangeMap::Span& span : ranges_.map().spans({})) {
     if (written.concerns(span.first_slot, span.last_slot)) add({}, span);
   }
-  for (const KeyspaceId keyspace : written.others()) {
+  std::set<KeyspaceId> others;
+  for (const KeyspaceId keyspace : written.others()) others.insert(hub_.keyspaces.successor_of(keyspace));
+  for (const KeyspaceId keyspace : others) {
     for (const sharding::RangeMap::Span& span : ranges_.map().spans(keyspace)) add(keyspace, span);
   }
   CopyRequest wanted = request;

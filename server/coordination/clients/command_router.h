@@ -9,6 +9,7 @@
 
 #include "server/cluster/state/data_plane_host.h"
 #include "server/coordination/blocking/blocked_in_range.h"
+#include "server/coordination/clients/database_commands.h"
 #include "server/coordination/clients/flush_guard.h"
 #include "server/coordination/clients/range_lanes.h"
 #include "server/coordination/clients/row_prefetcher.h"
@@ -105,7 +106,7 @@ class CommandRouter final : DataPlanePart, public CommandSink {
   // command_router_everywhere.cc
   void dispatch_all_ranges_command(const CommandCall& call, Instant deadline);
   // Runs KEYS as a transaction. False: it has to walk over the ranges instead.
-  bool list_keys_atomically(const CommandCall& call, Instant deadline);
+  bool list_keys_atomically(const CommandCall& call, Instant deadline, const DatabaseZero* database = nullptr);
   void run_key_scan(const CommandCall& call, ReplyDone done);
   std::vector<KeyspaceId> affected_keyspaces(const CommandCall& call) const;
   // Finds out whether these keyspaces have keys or indexes that the flush would remove.
@@ -116,7 +117,7 @@ class CommandRouter final : DataPlanePart, public CommandSink {
   void flush_or_count_keyspaces(CommandCall call, std::vector<KeyspaceId> keyspaces, Instant deadline, bool flushed,
                                 uint64_t import = 0);
   void flush_or_count_next_keyspace(CommandCall call, std::vector<KeyspaceId> keyspaces, Instant deadline, bool flushed,
-                                    uint64_t import);
+                                    uint64_t import, int64_t counted_elsewhere = 0);
   // Whether SCAN, KEYS, RANDOMKEY or DBSIZE covers only the slots that are advertised for this node. That is so for
   // cluster clients, which add up the answers of all nodes.
   bool covers_only_own_slots(const CommandCall& call) const;
@@ -134,6 +135,7 @@ class CommandRouter final : DataPlanePart, public CommandSink {
   SearchCommandRunner indexes_{*this, ranges_, range_router_, system_rows_};
   TimeSeriesCommandRunner series_{*this, ranges_, range_router_, indexes_, hub_};
   FlushGuard flush_guard_{*this, hub_};
+  DatabaseCommands database_{*this, range_router_, hub_};
   RowPrefetcher prefetcher_;
   LargeCommands large_commands_;
 };

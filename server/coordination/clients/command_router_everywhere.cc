@@ -12,7 +12,9 @@
 #include "server/commands/fence.h"
 #include "server/commands/generic/scan.h"
 #include "server/commands/import.h"
+#include "server/commands/keyspaces/known_fences.h"
 #include "server/commands/rows/feed.h"
+#include "server/commands/scripting/keyless_commands.h"
 #include "server/commands/scripting/script_call.h"
 #include "server/commands/series/search/search_commands.h"
 #include "server/coordination/clients/command_router.h"
@@ -52,9 +54,12 @@ bool flush_keeps_indexes(const SessionHub& hub, KeyspaceId keyspace) {
 }
 
 // Asks a range for the number of its keys, or of those in the database of the call.
-RangeBroadcast::Part key_count_request(const sharding::RangeMap::Span& span, bool of_one_database) {
-  if (span.generation > 1) return {&kCountGenerationCommand, {std::to_string(span.generation)}};
-  return {of_one_database ? &kCountDatabaseCommand : &kCountKeysCommand};
+RangeBroadcast::Part key_count_request(const sharding::RangeMap::Span& span, bool of_one_database,
+                                       const std::string& known_fences) {
+  RangeBroadcast::Part part{of_one_database ? &kCountDatabaseCommand : &kCountKeysCommand};
+  if (span.generation > 1) part = {&kCountGenerationCommand, {std::to_string(span.generation)}};
+  if (!known_fences.empty()) part.arguments.push_back(known_fences);
+  return part;
 }
 
 using KeyCountDone = std::function<void(uint64_t)>;
@@ -98,6 +103,16 @@ void tell_peers_of_cluster_scans(SessionHub& hub, uint32_t level, Instant now) {
   if (level < kWholeScansLevel) return;
   for (const Notice& notice : hub.scan_share.take_due_notices(now)) hub.peers->queue_notice({}, notice);
 }
+
+// `is_share`: a cluster client asks, which adds up the answers of all nodes.
+ScanShare::Slots slots_of_listing(const CommandSpec& spec, bool is_share, SessionHub& hub, uint32_t level,
+                                  Instant now) {
+  if (!is_share) return {{0, sharding::kSlots - 1}};
+  ScanShare::Slots slots =
+      spec.form == CommandForm::kScan ? hub.scan_share.slots_for_page(now) : hub.scan_share.advertised();
+  tell_peers_of_cluster_scans(hub, level, now);
+  return slots;
+}
 }  // namespace
 
 void CommandRouter::execute_everywhere(const CommandSpec& spec, Argv argv, KeyPlace place, ReplySlot where, int proto) {
@@ -118,6 +133,10 @@ void CommandRouter::execute_everywhere(const CommandSpec& spec, Argv argv, KeyPl
 bool CommandRouter::scan_at_once(Argv argv, KeyPlace place, uint64_t session, RespWriter& reply) {
   if (!range_router_.has_complete_range_map(place.keyspace) || range_router_.forwarding().unrouted(session))
     return false;
+  if (const DatabaseZero& database = *hub_.keyspaces.database_zero;
+      !database.routes.empty() && is_default(place.keyspace) && place.database == 0 &&
+      !database.stays_in_default(pattern_of_listing(*find_command("SCAN"), argv)))
+    return false;
   uint64_t cursor = 0;
   (void)parse_scan_cursor(argv[1], cursor);
   place.slot = slot_of_cursor(position_of_cursor(place.keyspace, level(), cursor));
@@ -125,6 +144,10 @@ bool CommandRouter::scan_at_once(Argv argv, KeyPlace place, uint64_t session, Re
   const CommandCall call{&kScanAtOnceCommand, argv, place, static_cast<uint8_t>(reply.proto()), target_of({session})};
   if (replica == nullptr || !replica->leads() || replica->convergent() || covers_only_own_slots(call) ||
       is_load(replica->retention().import))
+    return false;
+  if (const std::vector<std::string>& fenced = replica->shape().fenced;
+      !fenced.empty() &&
+      !knows_all_fences(database_.known_fences_word(place.keyspace, DatabaseCommands::Lister::kDatabase), fenced))
     return false;
   return replica->read_at_once(call, reply);
 }
@@ -137,42 +160,23 @@ bool CommandRouter::covers_only_own_slots(const CommandCall& call) const {
   return session != nullptr && session->of_cluster_client();
 }
 
-// Each page is requested in its own iteration of the event loop. Pages need no ordering with other commands, because
-// the connection sends nothing more until it has the reply.
 void CommandRouter::run_key_scan(const CommandCall& call, ReplyDone done) {
   // A restore, and the check of a prefix rule that it makes, look for keys while clients get LOADING.
   const Session* session = call.target.kind == ReplyTarget::Kind::kSession ? hub_.find(call.target.id) : nullptr;
   const bool is_own = call.target.kind == ReplyTarget::Kind::kCallback ||
                       (session != nullptr && session->client().of_node && session->client().import != 0);
-  const bool passes_load = is_own && is_loading(hub_, call.place.keyspace);
-  const auto ask = [this, client = call.target, passes_load](const CommandCall& page, ReplyDone next) {
-    loop_.run_later([this, client, passes_load, command = OwnedCommand(page), next = std::move(next)] {
-      std::vector<std::string_view> argv;
-      CommandCall sent = command.call(argv);
-      if (passes_load) {
-        sent.spec = &page_command_for_load(*sent.spec);
-        if (sent.spec != command.spec()) argv.front() = sent.spec->name;
-      }
-      range_router_.ask(sent, [this, client, next](std::string_view reply) {
-        if (range_router_.awaited(client)) next(reply);
-      });
-    });
-  };
+  using Lister = DatabaseCommands::Lister;
+  const Lister of_node = is_own && is_loading(hub_, call.place.keyspace) ? Lister::kNodeDuringLoad : Lister::kNode;
+  const RangeWalk::Ask ask = database_.page_asker(call.target, is_own ? of_node : Lister::kKeyspace);
   const RangeWalk::Moves moves = key_moves_of(node_.directory.key_moves(), call.place.keyspace);
   if (is_ordered(call.place.keyspace) || call.spec->form == CommandForm::kKeyInterval) {
     const auto walk = std::make_shared<OrderedWalk>(loop_, ask, call, std::move(done), node_.memory.get());
     walk->set_moves(moves);
     return walk->start(call.argv, ranges_.map());
   }
-  KeyspaceWalk::Slots slots{{0, sharding::kSlots - 1}};
-  if (covers_only_own_slots(call)) {
-    ScanShare& share = hub_.scan_share;
-    slots = call.spec->form == CommandForm::kScan ? share.slots_for_page(loop_.now()) : share.advertised();
-    tell_peers_of_cluster_scans(hub_, level(), loop_.now());
-  }
   const auto walk = std::make_shared<KeyspaceWalk>(loop_, ask, call, std::move(done), node_.memory.get());
   walk->set_moves(moves);
-  walk->start(call.argv, std::move(slots), level());
+  walk->start(call.argv, slots_of_listing(*call.spec, covers_only_own_slots(call), hub_, level(), now()), level());
 }
 
 void CommandRouter::tick(Instant now) {
@@ -182,10 +186,16 @@ void CommandRouter::tick(Instant now) {
 }
 
 // KEYS travels as it does inside MULTI. A client that accepts stale reads does not pay for locks, and only the pages of
-// a walk can pass a restore.
-bool CommandRouter::list_keys_atomically(const CommandCall& call, Instant deadline) {
+// a walk can pass a restore. With a `database`, the command lists all keyspaces that its pattern can match there.
+bool CommandRouter::list_keys_atomically(const CommandCall& call, Instant deadline, const DatabaseZero* database) {
   const KeyspaceId keyspace = call.place.keyspace;
-  const bool is_whole = is_default(keyspace) ? whole() : sharding_bits(keyspace) == kWholeKeyspace;
+  const DatabaseZero& known = *hub_.keyspaces.database_zero;
+  if (is_default(keyspace) && call.place.database == 0 && !known.stays_in_default(call.argv[1])) {
+    const auto needs_walk = [this](KeyspaceId one) { return consensus::is_convergent(one) || is_loading(hub_, one); };
+    if (database == nullptr || std::ranges::any_of(known.keyspaces_of_pattern(call.argv[1]), needs_walk)) return false;
+  }
+  const bool is_whole =
+      database == nullptr && (is_default(keyspace) ? whole() : sharding_bits(keyspace) == kWholeKeyspace);
   ScanShare::Slots slots{{0, sharding::kSlots - 1}};
   const bool is_share = covers_only_own_slots(call) && std::exchange(slots, hub_.scan_share.advertised()) != slots;
   if (consensus::is_convergent(keyspace) || call.target.consistency >= Consistency::kOne || slots.empty() ||
@@ -193,11 +203,16 @@ bool CommandRouter::list_keys_atomically(const CommandCall& call, Instant deadli
     return false;
   const uint8_t options =
       ScriptCall::kSingleCommand | ScriptCall::kOnlyReads | (is_whole ? ScriptCall::kAnySlot : ScriptCall::kMayLeave);
-  const std::string header = ScriptCall{options, {}}.header();
+  ScriptCall listing{options, {}};
+  // The leader may know of a rule that this node has missed.
+  listing.follows_rules = is_whole && is_default(keyspace) && call.place.database == 0 && runs_across_ranges() &&
+                          level() >= kDatabaseZeroLevel;
+  if (listing.follows_rules) listing.options |= ScriptCall::kMayLeave;
+  const std::string header = listing.header();
   const std::array<std::string_view, 6> words{kScriptReadingCommand.name, header, {}, "0", call.argv[0], call.argv[1]};
   CommandCall script{&kScriptReadingCommand, words, call.place, call.proto, call.target};
   const bool has_old_rows = key_moves_of(node_.directory.key_moves(), keyspace).has_old_rows;
-  if (is_whole || (has_sole_range(keyspace) && !is_share && !has_old_rows)) {
+  if (is_whole || (has_sole_range(keyspace) && !is_share && !has_old_rows && database == nullptr)) {
     script.place.needs_all_keys = !is_whole;
     range_router_.run_locally_or_forward(call.target.id, range_router_.range_at(script).value_or(kAnyRange), script,
                                          deadline);
@@ -205,10 +220,13 @@ bool CommandRouter::list_keys_atomically(const CommandCall& call, Instant deadli
   }
   script.place.slot = kAcrossRanges;
   PendingTransaction transaction{.command = OwnedCommand(script), .only_reads = true};
-  if (is_share || has_old_rows) {
-    const auto is_wanted = [this, slots, place = call.place](std::string_view key) {
+  const bool hides_keys = database != nullptr && std::ranges::any_of(database->routes, &DatabaseZero::Route::is_hidden);
+  if (is_share || hides_keys || (has_old_rows && database == nullptr)) {
+    const auto is_wanted = [this, slots, place = call.place,
+                            seen =
+                                database != nullptr ? std::optional(*database) : std::nullopt](std::string_view key) {
       return ScanShare::contains(slots, sharding::key_slot(key)) &&
-             hub_.keyspaces.keyspace_of({0, place.keyspace, place.database}, key) == place.keyspace;
+             (seen ? seen->shows(seen->keyspace_of(key), key) : hub_.keyspaces.stays_in(place.keyspace, key));
     };
     transaction.done = [this, is_wanted, target = call.target](std::string_view reply, const KeyMoments* /*moments*/) {
       range_router_.deliver(target, filter_listed_keys(reply, is_wanted));
@@ -229,11 +247,21 @@ void CommandRouter::dispatch_all_ranges_command(const CommandCall& call, Instant
         [this, target = call.target] { range_router_.deliver(target, error_reply(kKeyspaceLoading)); });
   if (is_series_search(*call.spec)) return series_.execute_multi_series_command(call);
   if ((call.spec->flags & kOfIndexes) != 0) return indexes_.execute(call);
-  if (call.spec->form == CommandForm::kKeys && list_keys_atomically(call, deadline)) return;
-  if (call.spec->place == CommandPlace::kWalk)
-    return run_key_scan(call,
-                        [this, target = call.target](std::string_view reply) { range_router_.deliver(target, reply); });
   const CommandCall bare{call.spec, {}, call.place, call.proto, call.target};
+  std::optional<DatabaseZero> database = (call.spec->flags & kWrite) == 0 ? database_.database_of(call) : std::nullopt;
+  if (call.spec->form == CommandForm::kKeys && list_keys_atomically(call, deadline, database ? &*database : nullptr))
+    return;
+  const auto restart = [this](const CommandCall& again, Instant until) { dispatch_all_ranges_command(again, until); };
+  if (database) {
+    const auto count_default = [this, bare, deadline](int64_t keys) {
+      flush_or_count_next_keyspace(bare, {KeyspaceId()}, deadline, false, 0, keys);
+    };
+    return database_.list(call, std::move(*database),
+                          slots_of_listing(*call.spec, covers_only_own_slots(call), hub_, level(), now()),
+                          database_.deliver_or_restart(call, deadline, restart), count_default);
+  }
+  if (call.spec->place == CommandPlace::kWalk)
+    return run_key_scan(call, database_.deliver_or_restart(call, deadline, restart));
   const bool flushes = (call.spec->flags & kFlushes) != 0;
   const uint64_t import = flushes && call.argv.size() > 1 ? parse_import_number(call.argv[1]) : 0;
   // The guard first catches up with the system range. Otherwise the flush would miss an index that is new to this node.
@@ -242,10 +270,12 @@ void CommandRouter::dispatch_all_ranges_command(const CommandCall& call, Instant
       call.spec->form == CommandForm::kAllKeyspaces || !consensus::is_convergent(call.place.keyspace);
   if (flushes && import == 0 && (may_have_indexes || flush_guard_.may_require_backup()))
     return flush_after_backup(bare);
-  flush_or_count_keyspaces(bare, affected_keyspaces(call), deadline, false, import);
+  flush_or_count_keyspaces(bare, import != 0 ? std::vector{call.place.keyspace} : affected_keyspaces(call), deadline,
+                           false, import);
 }
 
 std::vector<KeyspaceId> CommandRouter::affected_keyspaces(const CommandCall& call) const {
+  if (database_.database_of(call)) return hub_.keyspaces.database_zero->keyspaces_of_prefix({});
   std::vector<KeyspaceId> keyspaces{call.place.keyspace};
   if (call.spec->form == CommandForm::kAllKeyspaces) {
     for (const auto& [number, keyspace] : hub_.keyspaces.by_number) keyspaces.push_back(keyspace);
@@ -270,8 +300,9 @@ void CommandRouter::probe_if_flush_deletes_data(const CommandCall& flush, std::v
     RangeBroadcast all{{find_command("DBSIZE"), {}, flush.place, flush.proto, flush.target}, kNever, {}, {}};
     all.call.place.keyspace = keyspace;
     all.call.target.consistency = Consistency::kDefault;
-    all.part_for = [of_one_database](const sharding::RangeMap::Span& span) {
-      return key_count_request(span, of_one_database);
+    all.part_for = [of_one_database, fences = database_.known_fences_word(keyspace, DatabaseCommands::Lister::kNode)](
+                       const sharding::RangeMap::Span& span) {
+      return key_count_request(span, of_one_database, fences);
     };
     all.done = [counted](const std::vector<std::string>& counts, std::string_view error) {
       uint64_t sum = 0;
@@ -301,6 +332,7 @@ void CommandRouter::probe_if_flush_deletes_data(const CommandCall& flush, std::v
 
 void CommandRouter::flush_after_backup(const CommandCall& call) {
   const auto needs_backup = [this, call](std::function<void(bool)> tell) {
+    if (database_.database_of(call) && !database_.flush_refusal().empty()) return tell(false);
     std::vector<KeyspaceId> guarded = affected_keyspaces(call);
     std::erase_if(guarded, [this](KeyspaceId id) { return !flush_guard_.requires_backup_of(id); });
     probe_if_flush_deletes_data(call, std::move(guarded), std::move(tell));
@@ -316,7 +348,11 @@ void CommandRouter::flush_after_backup(const CommandCall& call) {
         const std::vector<KeyspaceId> keyspaces = affected_keyspaces(call);
         if (std::ranges::any_of(keyspaces, [this](KeyspaceId id) { return hub_.keyspaces.imports.contains(id); }))
           return range_router_.deliver(call.target, error_reply(kFollowsImport));
-        flush_or_count_keyspaces(call, keyspaces, kNever, false);
+        std::optional<DatabaseZero> database = database_.database_of(call);
+        if (!database) return flush_or_count_keyspaces(call, keyspaces, kNever, false);
+        database_.flush(call, std::move(*database), [this, call](bool has_deleted) {
+          flush_or_count_keyspaces(call, {KeyspaceId()}, kNever, has_deleted);
+        });
       });
 }
 
@@ -357,7 +393,7 @@ void CommandRouter::flush_or_count_keyspaces(CommandCall call, std::vector<Keysp
 }
 
 void CommandRouter::flush_or_count_next_keyspace(CommandCall call, std::vector<KeyspaceId> keyspaces, Instant deadline,
-                                                 bool flushed, uint64_t import) {
+                                                 bool flushed, uint64_t import, int64_t counted_elsewhere) {
   const KeyspaceId keyspace = call.place.keyspace = keyspaces.back();
   const bool counts = call.spec->evaluate == nullptr, share = covers_only_own_slots(call);
   // The system range does not check whether an import has locked the keyspace, so this node does before it drops
@@ -384,12 +420,15 @@ void CommandRouter::flush_or_count_next_keyspace(CommandCall call, std::vector<K
   if (consistency == Consistency::kSession ||
       !unsupported_consistency_error(consensus::protocol_of(keyspace), consistency).empty())
     consistency = Consistency::kDefault;
+  const std::string fences = counts ? database_.known_fences_word(keyspace, DatabaseCommands::Lister::kKeyspace) : "";
+  const auto restart = [this](const CommandCall& again, Instant until) { dispatch_all_ranges_command(again, until); };
+  const ReplyDone counted = counts ? database_.deliver_or_restart(call, deadline, restart) : ReplyDone();
   all.part_for = [=, this](const sharding::RangeMap::Span& span) -> RangeBroadcast::Part {
     const KeyPlace first{{}, static_cast<uint16_t>(span.first_slot)};
     const auto advertised = share ? node_.directory.range_map().locate(first) : std::nullopt;
     if (share && (!advertised || node_.directory.owner(*advertised) != node_.identity.node)) return {};
     if (import != 0) return {&kFlushGenerationCommand, {std::to_string(span.generation), std::to_string(import)}};
-    if (counts) return key_count_request(span, is_default(keyspace) && has_databases(*this));
+    if (counts) return key_count_request(span, is_default(keyspace) && has_databases(*this), fences);
     if (span.generation > 1) return {&kFlushGenerationCommand, {std::to_string(span.generation)}};
     return {call.spec};
   };
@@ -397,12 +436,16 @@ void CommandRouter::flush_or_count_next_keyspace(CommandCall call, std::vector<K
     const bool some = (flushed || (!counts && !replies.empty())) && !CAIRN_PLANTED("partial-flush-says-not-applied");
     if (!keyspaces.empty() && (error.empty() || error == kKeyspaceDeleted))
       return flush_or_count_keyspaces(call, keyspaces, kNever, some, import);
+    if (!error.empty() && counts) return counted(error_of_parts(error, false));
     if (!error.empty())
       return range_router_.deliver(call.target, error_of_parts(error, some && error != kKeyspaceDeleted));
-    int64_t sum = 0;
+    int64_t sum = counted_elsewhere;
     for (std::string_view reply : replies) sum += take_head(reply).number;
-    if (call.spec->form == CommandForm::kAllKeyspaces) return confirm_flush_of_all_keyspaces(call.target);
-    range_router_.deliver(call.target, counts ? ":" + std::to_string(sum) + "\r\n" : "+OK\r\n");
+    const bool may_miss_moved_keys = !counts && import == 0 && is_default(keyspace) && call.place.database == 0 &&
+                                     (hub_.keyspaces.moving || database_.database_of(call));
+    if (call.spec->form == CommandForm::kAllKeyspaces || may_miss_moved_keys)
+      return confirm_flush_of_all_keyspaces(call.target);
+    counts ? counted(":" + std::to_string(sum) + "\r\n") : range_router_.deliver(call.target, "+OK\r\n");
   };
   all.done = [=, this](const std::vector<std::string>& replies, std::string_view error) {
     if (!drops_indexes || !indexes_.has_user_defined_indexes(keyspace) || !refusal().empty())

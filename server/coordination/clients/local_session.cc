@@ -30,6 +30,7 @@ void LocalSession::grant_all_rights() {
   client.login.user = std::make_shared<const acl::User>(acl::User::make_initial_default_user());
   client.authenticated = client.of_node = true;
   session_->take_over(std::move(client), {});
+  session_->limit_to_one_keyspace();
 }
 
 void LocalSession::run_commands(std::string_view commands, Done done, size_t reply_bytes_max) {

@@ -95,6 +95,10 @@ void SystemRowStore::reload_settings_from_directory() {
   const auto is_deleted = [this](KeyspaceId keyspace) { return node_.directory.deleted(keyspace); };
   counters_.keyspaces.forget_if(is_deleted);
   hub_.keyspace_times.forget_if(is_deleted);
+  if (node_.level() >= kDatabaseZeroLevel)
+    choices.database_zero = std::make_shared<DatabaseZero>(
+        choices.make_database_zero([](KeyspaceId id) { return consensus::is_convergent(id); }));
+  pub_sub_.shared_audience()->set_database_zero(choices.database_zero);
   if (!std::exchange(hub_.keyspaces, std::move(choices)).known) loop_.run_later([this] { hub_.resume_postponed(); });
   import_watch_.on_settings_reloaded();
   for (const std::function<void()>& follow : followers_) follow();

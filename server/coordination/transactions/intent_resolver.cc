@@ -15,7 +15,7 @@ constexpr Duration kForgetAfter = 10 * kMillisecond;
 }  // namespace
 
 void IntentResolver::propagate_commit_to_participants(const TransactionStepSender& sender, const std::string& id,
-                                                      const std::string& anchor, const std::vector<std::string>& others,
+                                                      const std::string& anchor, const std::vector<RangeKey>& others,
                                                       uint64_t writer, Task done, size_t ranges_at_once) {
   if (CAIRN_PLANTED("decision-dropped-early")) schedule_decision_cleanup(sender, id, anchor);
   send_commit_to_ranges(std::make_shared<Commit>(sender, id, anchor, encode_commit_or_abort(true, writer), others,
@@ -23,9 +23,9 @@ void IntentResolver::propagate_commit_to_participants(const TransactionStepSende
 }
 
 void IntentResolver::send_commit_to_ranges(const std::shared_ptr<Commit>& commit) {
-  std::vector<std::string>& untold = commit->untold;
+  std::vector<RangeKey>& untold = commit->untold;
   const auto end = untold.begin() + static_cast<ptrdiff_t>(std::min(untold.size(), commit->ranges_at_once));
-  const std::vector<std::string> keys(std::make_move_iterator(untold.begin()), std::make_move_iterator(end));
+  const std::vector<RangeKey> keys(std::make_move_iterator(untold.begin()), std::make_move_iterator(end));
   untold.erase(untold.begin(), end);
   ++commit->unanswered;
   commit->sender.send_resolve_steps(commit->id, keys, commit->resolution, [this, commit](bool all) {
@@ -74,18 +74,24 @@ void IntentResolver::resolve_overdue_transactions() {
       overdue.emplace_back(replica->keyspace(), std::move(item));
   }
   for (const auto& [keyspace, item] : overdue) {
-    const TransactionStepSender sender(ranges_, router_, keyspace, node_.gate(keyspace));
+    const TransactionStepSender sender(ranges_, router_, keyspace, node_);
+    const RangeKey own{keyspace, item.key};
+    std::vector<RangeKey> others;
+    others.reserve(item.others.size());
+    for (const std::string& other : item.others) others.push_back(decode_range_key(item.id, other, keyspace));
     // Even the anchor (the range with the decision record) has to ask, because its decision may not be committed yet.
-    const auto told = [this, sender, item = item](std::string_view reply) {
-      if (item.decided && reply == kCommitted) propagate_commit_to_participants(sender, item.id, item.key, item.others);
-      if (item.decided || (reply != kCommitted && reply != kAborted)) return;
+    const auto told = [this, sender, item = item, own, others](std::string_view reply) {
+      if (item.decided && reply == kCommitted) propagate_commit_to_participants(sender, item.id, item.key, others);
+      // If the anchor's keyspace is gone, nobody can ever decide, and the keys here would stay locked.
+      if (item.decided || (reply != kCommitted && reply != kAborted && !is_reply_of_lost_keyspace(reply))) return;
       counters_.transactions.settled.add_owned();
-      sender.send_resolve_steps(item.id, {item.key}, encode_commit_or_abort(reply == kCommitted), {});
+      sender.send_resolve_steps(item.id, {own}, encode_commit_or_abort(reply == kCommitted), {});
     };
     if (item.decided && CAIRN_PLANTED("pending-decision-counts")) {
       told(kCommitted);
     } else {
-      sender.send(kAskAnchorStep, item.decided ? item.key : item.others.front(), {item.id, {}, {}, {}}, told);
+      const RangeKey& anchor = item.decided ? own : others.front();
+      sender.in_keyspace(anchor.keyspace).send(kAskAnchorStep, anchor.key, {item.id, {}, {}, {}}, told);
     }
   }
 }

@@ -21,10 +21,10 @@ class IntentResolver : DataPlanePart {
       : DataPlanePart(part), ranges_(ranges), router_(router) {}
 
   // Tells the other ranges of a transaction that it has committed. `anchor` is a key of the range that stores the
-  // decision, and `others` has one key of each other range. `done` runs when all have answered. One iteration of the
-  // event loop tells `ranges_at_once` of them.
+  // decision, in the keyspace of `sender`, and `others` has one key of each other range. `done` runs when all have
+  // answered. One iteration of the event loop tells `ranges_at_once` of them.
   void propagate_commit_to_participants(const TransactionStepSender& sender, const std::string& id,
-                                        const std::string& anchor, const std::vector<std::string>& others,
+                                        const std::string& anchor, const std::vector<RangeKey>& others,
                                         uint64_t writer = 0, Task done = {}, size_t ranges_at_once = SIZE_MAX);
   // Looks in the ranges that this node leads for prepared writes and commit decisions that are overdue.
   void resolve_overdue_transactions();
@@ -43,7 +43,7 @@ class IntentResolver : DataPlanePart {
   struct Commit {
     TransactionStepSender sender;
     std::string id, anchor, resolution;
-    std::vector<std::string> untold;  // One key of each range that has not been told yet.
+    std::vector<RangeKey> untold;  // One key of each range that has not been told yet.
     size_t ranges_at_once = 0;
     Task done;
     size_t unanswered = 0;

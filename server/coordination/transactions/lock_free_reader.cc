@@ -3,11 +3,13 @@
 #include <algorithm>
 
 #include "base/assert.h"
+#include "consensus/protocol.h"
 #include "server/call/internal_commands.h"
 #include "server/call/outcome.h"
 #include "server/cluster/state/data_plane_metrics.h"
 #include "server/cluster/state/node_state.h"
 #include "server/coordination/transactions/node_read.h"
+#include "server/session/hub.h"
 #include "sharding/slot.h"
 
 namespace cairn::server {
@@ -41,6 +43,10 @@ bool LockFreeReader::try_read_at_once(const CommandCall& call, RespWriter& reply
   const Argv keys = call.argv.subspan(1);
   const std::optional<KeyCommand> command = key_command_of(*call.spec);
   if (!command || keys.size() > kUnlockedKeysMax || !leads_range_of(call.place.keyspace, keys.front())) return false;
+  const auto is_elsewhere = [&](std::string_view key) {
+    return keyspace_of(call.place.keyspace, key) != call.place.keyspace;
+  };
+  if (!hub_.keyspaces.rules.empty() && std::ranges::any_of(keys, is_elsewhere)) return false;
   const std::optional<ReadKeysAnswer> answer =
       NodeRead(NodeRead::Host{loop_, ranges_, router_, *node_.memory, counters_.replica}, call,
                {.keys = {keys.begin(), keys.end()}, .commands = std::vector(keys.size(), *command)})
@@ -71,6 +77,11 @@ void LockFreeReader::read(TransactionBatch batch, Done done) {
   start_attempt(number);
 }
 
+KeyspaceId LockFreeReader::keyspace_of(KeyspaceId of_command, std::string_view key) const {
+  const DatabaseZero& database = *hub_.keyspaces.database_zero;
+  return is_default(of_command) && !database.routes.empty() ? database.keyspace_of(key) : of_command;
+}
+
 std::optional<RangeId> LockFreeReader::range_of(KeyspaceId keyspace, std::string_view key) const {
   return router_.find_range_for_key({keyspace, sharding::key_slot(key)}, is_ordered(keyspace) ? key : "");
 }
@@ -82,7 +93,6 @@ bool LockFreeReader::leads_range_of(KeyspaceId keyspace, std::string_view key) c
 
 // False: the commands need locks.
 bool LockFreeReader::make_plan(Read& read) {
-  const KeyspaceId keyspace = read.batch.keyspace();
   read.plan = {};
   leaders_.clear();
   size_t keys = 0, bytes = 0;
@@ -97,13 +107,14 @@ bool LockFreeReader::make_plan(Read& read) {
       return false;
     read.plan.add_command(*command, argv.size() - 1);
     for (const std::string_view key : argv.subspan(1)) {
+      const KeyspaceId keyspace = keyspace_of(read.batch.keyspace(), key);
       const std::optional<RangeId> range = range_of(keyspace, key);
-      if (!range) return false;
+      if (!range || consensus::is_convergent(keyspace)) return false;
       auto known = std::ranges::find(leaders_, *range, &std::pair<RangeId, NodeId>::first);
       if (known == leaders_.end()) known = leaders_.emplace(known, *range, router_.expected_leader(*range));
       const NodeId leader = known->second;
       if (leader.value == 0) return false;
-      read.plan.add_key(key, *range, leader);
+      read.plan.add_key(key, *range, leader, keyspace);
     }
   }
   return read.plan.choose_last_part(node_.identity.node, contested_, loop_.now());
@@ -138,7 +149,7 @@ void LockFreeReader::send_step(uint64_t number, Read& read, size_t index) {
   part.request.time_ms = read.time_ms;
   part.request.marks = std::move(part.answer.marks);
   const OwnedCommand& first = read.batch.first();
-  const KeyPlace place{first.place().keyspace, sharding::key_slot(part.request.keys.front()), first.place().database};
+  const KeyPlace place{part.keyspace, sharding::key_slot(part.request.keys.front()), first.place().database};
   CommandCall call{&kReadKeysCommand, {}, place, first.proto(), {}};
   call.target.no_touch = first.target().no_touch;
   call.target.trace = first.target().trace;

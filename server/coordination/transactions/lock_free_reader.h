@@ -24,12 +24,12 @@ class LockFreeReader : DataPlanePart {
   // Gets the batch back, with one reply for each command, or with none if the commands have to take locks.
   using Done = std::function<void(TransactionBatch batch, std::span<const std::string> replies)>;
 
-  LockFreeReader(const DataPlanePart& part, Ranges& ranges, RangeRouter& router)
-      : DataPlanePart(part), ranges_(ranges), router_(router) {}
+  LockFreeReader(const DataPlanePart& part, Ranges& ranges, RangeRouter& router, const SessionHub& hub)
+      : DataPlanePart(part), ranges_(ranges), router_(router), hub_(hub) {}
 
   // True: this node leads the ranges of all keys, nothing had to wait, and the reply was appended.
   bool try_read_at_once(const CommandCall& call, RespWriter& reply);
-  // Reads the keys of consecutive commands of one connection and keyspace, all as of one moment. `done` runs once,
+  // Reads the keys of consecutive commands of one connection, all as of one moment. `done` runs once,
   // perhaps inside this call.
   void read(TransactionBatch batch, Done done);
   void serve(const CommandCall& call);  // Answers a kReadKeysCommand.
@@ -41,6 +41,7 @@ class LockFreeReader : DataPlanePart {
   using Step = ReadKeysRequest::Step;
   struct Read;
 
+  KeyspaceId keyspace_of(KeyspaceId of_command, std::string_view key) const;
   std::optional<RangeId> range_of(KeyspaceId keyspace, std::string_view key) const;
   bool leads_range_of(KeyspaceId keyspace, std::string_view key) const;
   bool make_plan(Read& read);
@@ -53,6 +54,7 @@ class LockFreeReader : DataPlanePart {
 
   Ranges& ranges_;
   RangeRouter& router_;
+  const SessionHub& hub_;
   ContestedKeys contested_;
   std::map<uint64_t, std::shared_ptr<Read>> reads_;
   uint64_t last_number_ = 0;

@@ -28,12 +28,13 @@ void ReadPlan::add_command(KeyCommand command, size_t keys) {
   if (part_of_key_.empty()) part_of_key_.reserve(keys);
 }
 
-void ReadPlan::add_key(std::string_view key, RangeId range, NodeId leader) {
+void ReadPlan::add_key(std::string_view key, RangeId range, NodeId leader, KeyspaceId keyspace) {
   CAIRN_ASSERT(!commands_.empty());
   const auto [command, keys] = commands_.back();
-  const auto index = static_cast<size_t>(std::ranges::find(parts_, leader, &Part::node) - parts_.begin());
+  const auto takes_key = [&](const Part& part) { return part.node == leader && part.keyspace == keyspace; };
+  const auto index = static_cast<size_t>(std::ranges::find_if(parts_, takes_key) - parts_.begin());
   if (index == parts_.size()) {
-    ReadKeysRequest& request = parts_.emplace_back(leader, range).request;
+    ReadKeysRequest& request = parts_.emplace_back(leader, range, keyspace).request;
     request.keys.reserve(keys);
     request.commands.reserve(keys);
   }

@@ -47,13 +47,14 @@ class ReadPlan {
  public:
   struct Part {
     NodeId node;
-    RangeId first_range;  // The range of its first key.
+    RangeId first_range;       // The range of its first key.
+    KeyspaceId keyspace = {};  // A node reads the keys of each keyspace as a part of their own.
     ReadKeysRequest request = {};
     ReadKeysAnswer answer = {};
   };
 
   void add_command(KeyCommand command, size_t keys);  // Its keys follow.
-  void add_key(std::string_view key, RangeId range, NodeId leader);
+  void add_key(std::string_view key, RangeId range, NodeId leader, KeyspaceId keyspace = {});
   // Chooses the part that is read last. It needs no validation, so its keys may change at any time. False: several
   // parts have hot keys, so that the read would probably fail.
   bool choose_last_part(NodeId self, const ContestedKeys& contested, Instant now);

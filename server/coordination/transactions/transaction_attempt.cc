@@ -6,9 +6,12 @@
 
 #include "base/assert.h"
 #include "base/plant.h"
+#include "consensus/protocol.h"
 #include "server/call/outcome.h"
 #include "server/call/trace/trace_recorder.h"
+#include "server/commands/databases.h"
 #include "server/commands/index/catalog.h"
+#include "server/commands/keyspaces/row_translation.h"
 #include "server/commands/rows/feed.h"
 #include "server/commands/scripting/script_call.h"
 #include "server/commands/transaction.h"
@@ -84,10 +87,12 @@ size_t TransactionAttempt::scanned_range_count() const {
   return static_cast<size_t>(std::ranges::count_if(shares_, &RangeShare::has_listed));
 }
 
-void TransactionAttempt::start(KeyNames extra_keys_to_lock) {
+void TransactionAttempt::start(FurtherKeys extra_keys_to_lock) {
+  if (plan_.must_divide) return end_and_notify_owner(End::kApart);
   further_keys_ = std::move(extra_keys_to_lock);
   unwanted_ = named_keys_of(evaluator().commands());
-  unwanted_.insert(unwanted_.end(), further_keys_.begin(), further_keys_.end());
+  for (const auto& [name, stands_in] : further_keys_)
+    stands_in ? evaluator().rows().add_stand_in(*stands_in, name) : unwanted_.push_back(name);
   register_initial_keys();
 }
 
@@ -116,6 +121,10 @@ void TransactionAttempt::lock_and_fetch_missing() {
     assign_to_range(*unplaced_.back());
   if (!unplaced_.empty()) return continue_later(&TransactionAttempt::lock_and_fetch_missing);
   evaluator().parts().resize(shares_.size());
+  // A prefix has moved there since the client's node looked.
+  const auto lacks_leader = [](const RangeShare& share) { return consensus::is_convergent(share.sender.keyspace()); };
+  if (evaluator().facts().keyspaces.spans_database() && std::ranges::any_of(shares_, lacks_leader))
+    return end_and_notify_owner(End::kFailed, error_reply(kKeysWithoutLeader));
   if (!assign_listing_to_range()) return end_and_notify_owner(plan_.is_group ? End::kApart : End::kLists);
   if (std::ranges::none_of(shares_, &RangeShare::needs_rows)) return evaluate_commands();
   begin_parallel_requests(&TransactionAttempt::lock_and_fetch_missing);
@@ -133,8 +142,10 @@ std::optional<size_t> TransactionAttempt::range_to_wait_for() const {
   if (evaluations_ > 0 || awaited == shares_.end()) return std::nullopt;
   if (!plan_.in_order) {
     if (shares_.size() > 1 && (!plan_.contested_key || !std::ranges::all_of(shares_, is_unlocked))) return std::nullopt;
-    if (shares_.size() > 1)
-      awaited = std::ranges::find(shares_, sender_.range_of(*plan_.contested_key), &RangeShare::range);
+    if (shares_.size() > 1) {
+      const TransactionStepSender sender = sender_.in_keyspace(evaluation_->rows().keyspace_of(*plan_.contested_key));
+      awaited = std::ranges::find(shares_, sender.range_of(*plan_.contested_key), &RangeShare::range);
+    }
     if (awaited == shares_.end() || awaited->keys.size() > keys_in_turn_max_) return std::nullopt;
   }
   return static_cast<size_t>(awaited - shares_.begin());
@@ -161,10 +172,15 @@ bool TransactionAttempt::end_if_over_limits() {
 
 void TransactionAttempt::assign_to_range(Key& key) {
   if (key.share == TransactionReadCache::kNoShare) {
-    const std::optional<RangeId> range = sender_.range_of(key.name);
-    const auto known = std::ranges::find(shares_.rbegin(), shares_.rend(), range, &RangeShare::range);
+    const TransactionStepSender sender = sender_.in_keyspace(key.keyspace);
+    const std::optional<RangeId> range = sender.range_of(key.name);
+    // The ranges of two keyspaces may both be unknown.
+    const auto has_key = [&](const RangeShare& share) {
+      return share.range == range && share.sender.keyspace() == key.keyspace;
+    };
+    const auto known = std::find_if(shares_.rbegin(), shares_.rend(), has_key);
     key.share = known == shares_.rend() ? shares_.size() : static_cast<size_t>(shares_.rend() - known) - 1;
-    if (key.share == shares_.size()) shares_.push_back({range, key.name});
+    if (key.share == shares_.size()) shares_.push_back({range, sender, key.name});
     shares_[key.share].keys.emplace_back(key.name);
     shares_[key.share].name_bytes += key.name.size();
     if (evaluations_ > 0) further_keys_.emplace(key.name);
@@ -177,10 +193,12 @@ void TransactionAttempt::assign_to_range(Key& key) {
 bool TransactionAttempt::assign_listing_to_range() {
   const std::optional<KeysRequest>& wanted = evaluator().rows().listing().wanted();
   if (!wanted) return true;
-  std::string stand_in = routing_key_for_position(sender_.keyspace(), wanted->start_after);
-  const auto share = std::ranges::find(shares_, sender_.range_of(stand_in), &RangeShare::range);
+  listed_keyspace_ = keyspace_of_row(wanted->start_after);
+  std::string stand_in = routing_key_for_position(listed_keyspace_, wanted->start_after);
+  const auto share =
+      std::ranges::find(shares_, sender_.in_keyspace(listed_keyspace_).range_of(stand_in), &RangeShare::range);
   if (share != shares_.end() && share->whole) return share->lists = share->has_listed = true;
-  further_keys_.insert(std::move(stand_in));
+  further_keys_.emplace(std::move(stand_in), listed_keyspace_);
   return false;
 }
 
@@ -220,11 +238,12 @@ void TransactionAttempt::request_locks_and_rows(size_t share, const CommandSpec&
   const std::string body = request.encode(), token = asked.token;
   if (token.empty()) asked.asked = loop_.now();
   ++unanswered_;
-  sender_.send(spec, asked.first_key, {plan_.id, token, body, keys},
-               [self = shared_from_this(), share, key_count, request = std::move(request)](std::string_view reply) {
-                 self->on_rows_reply(share, key_count, request, reply);
-                 self->continue_if_last_reply();
-               });
+  asked.sender.send(
+      spec, asked.first_key, {plan_.id, token, body, keys},
+      [self = shared_from_this(), share, key_count, request = std::move(request)](std::string_view reply) {
+        self->on_rows_reply(share, key_count, request, reply);
+        self->continue_if_last_reply();
+      });
 }
 
 void TransactionAttempt::on_rows_reply(size_t share, size_t key_count, const RowRequest& request,
@@ -240,6 +259,9 @@ void TransactionAttempt::on_rows_reply(size_t share, size_t key_count, const Row
   if (over_) return release_locks();
   for (Key* key : std::span(asked.lacking).first(key_count)) {
     if (std::exchange(key->locked, true)) continue;
+    const auto fences = [key](const std::string& prefix) { return key->name.starts_with(prefix); };
+    if (std::ranges::any_of(answer->fenced, fences) && keyspace_of_row(key->prefix) == sender_.keyspace())
+      record_retry_or_failure(error_reply(kFenced));
     key->versions = answer->version_counter;
     key->moment = answer->moment;
   }
@@ -251,6 +273,8 @@ void TransactionAttempt::on_rows_reply(size_t share, size_t key_count, const Row
     time_.now_ms = std::max(time_.now_ms, answer->now_ms);
     time_.script_us = std::max(time_.script_us, answer->script_time_us);
   }
+  if (request.keys && !asked.sender.knows_fences(answer->fenced, plan_.switches))
+    record_retry_or_failure(error_reply(kFenced));
   // The range has other bounds than this node believes.
   if (request.keys && !(answer->keys && rows.listing().store_page(std::move(*answer->keys))))
     record_retry_or_failure(kLocksLost);
@@ -273,9 +297,9 @@ bool TransactionAttempt::fetch_from_local_leaders() {
 
 bool TransactionAttempt::fetch_from_local_leader(Key& key) {
   const bool is_assigned = key.share != TransactionReadCache::kNoShare;
-  TransactionParticipant* leader =
-      sender_.local_participant(is_assigned ? shares_[key.share].range : sender_.range_of(key.name));
-  if (leader == nullptr) return false;
+  TransactionParticipant* leader = sender_.local_participant(
+      is_assigned ? shares_[key.share].range : sender_.in_keyspace(key.keyspace).range_of(key.name));
+  if (leader == nullptr || consensus::is_convergent(key.keyspace)) return false;
   assign_to_range(key);
   evaluator().parts().resize(shares_.size());
   RangeShare& share = shares_[key.share];
@@ -284,7 +308,7 @@ bool TransactionAttempt::fetch_from_local_leader(Key& key) {
     std::vector<std::string_view> keys;
     const RowRequest request = make_row_request(key.share, std::min(plan_.mode, LockMode::kExclusive), 1, keys);
     const std::string reply =
-        sender_.try_lock_at_once(*leader, share.first_key, {plan_.id, share.token, request.encode(), keys});
+        share.sender.try_lock_at_once(*leader, share.first_key, {plan_.id, share.token, request.encode(), keys});
     if (reply.empty()) break;
     on_rows_reply(key.share, 1, request, reply);
   }
@@ -395,12 +419,15 @@ void TransactionAttempt::on_evaluated(Evaluated result) {
   const auto size = [](const TransactionEvaluator::Part& part) {
     return part.effects.bytes().size() + part.notices.size();
   };
+  if (messages.empty() && std::ranges::all_of(parts, [&](const auto& part) { return !part.staged && size(part) == 0; }))
+    return release_and_confirm_locks();
+  // The range with the most effects records the decision, because its effects are then logged only once. But `default`
+  // comes first, because another keyspace may be deleted together with its decisions.
   const auto rank = [&](const TransactionEvaluator::Part& part) {
-    return std::pair(part.staged.has_value(), size(part));
+    const RangeShare& share = shares_[static_cast<size_t>(&part - parts.data())];
+    return std::tuple(part.staged.has_value(), is_default(share.sender.keyspace()), size(part));
   };
   const auto largest = std::ranges::max_element(parts, {}, rank);
-  if (largest == parts.end() || size(*largest) + messages.size() == 0) return release_and_confirm_locks();
-  // The range with the most effects records the decision, because its effects are then logged only once.
   const auto planned = plan_.anchor ? std::ranges::find(shares_, plan_.anchor, &RangeShare::range) : shares_.end();
   anchor_ = static_cast<size_t>(planned != shares_.end() ? planned - shares_.begin() : largest - parts.begin());
   parts[anchor_].notices += messages;  // This way the messages are sent before the reply.
@@ -424,7 +451,7 @@ void TransactionAttempt::stage_next_piece_or_prepare() {
     part.staged->pieces.pop_front();
     begin_parallel_requests(&TransactionAttempt::stage_next_piece_or_prepare);
     const RangeShare& anchor = shares_[anchor_];
-    sender_.send(kStageStep, anchor.first_key, {plan_.id, anchor.token, body, {}}, make_step_reply_callback());
+    anchor.sender.send(kStageStep, anchor.first_key, {plan_.id, anchor.token, body, {}}, make_step_reply_callback());
     return continue_if_last_reply();
   }
   if (!owner_.before_prepare || !owner_.before_prepare()) return end_and_notify_owner(End::kAgain);
@@ -454,18 +481,21 @@ void TransactionAttempt::release_and_confirm_locks() {
 size_t TransactionAttempt::release_locks_in_range(size_t share) {
   RangeShare& released = shares_[share];
   const std::string token = std::exchange(released.token, {});
-  const std::vector<std::string> words = optional_step_arguments();
+  const std::vector<std::string> words = optional_step_arguments(released);
   const std::vector<std::string_view> views(words.begin(), words.end());
-  sender_.send(kReleaseStep, released.first_key, {plan_.id, token, {}, views}, make_step_reply_callback());
+  released.sender.send(kReleaseStep, released.first_key, {plan_.id, token, {}, views}, make_step_reply_callback());
   return released.keys.size();
 }
 
 // Returns the optional arguments of a step (StepWord), without the trailing ones that are unset.
-std::vector<std::string> TransactionAttempt::optional_step_arguments() {
-  const indexing::Catalog* indexes = evaluator().facts().indexes.get();
+std::vector<std::string> TransactionAttempt::optional_step_arguments(const RangeShare& share) {
+  const TransactionKeyspaces& keyspaces = evaluator().facts().keyspaces;
+  const KeyspaceSettings& keyspace = keyspaces.of(share.sender.keyspace());
+  const indexing::Catalog* indexes = keyspace.indexes.get();
   const uint64_t time_us = evaluator().last_script_time_us();
-  const std::string& feed = evaluator().facts().keyspace.feed;
-  const uint64_t fence = evaluator().facts().retention.import;
+  const std::string& feed = keyspace.feed;
+  // The commands have been checked only against the fence of the own keyspace.
+  const uint64_t fence = keyspace.retention.import == keyspaces.own().retention.import ? keyspace.retention.import : 0;
   const std::array<uint64_t, 4> values{indexes != nullptr ? indexes->version : 0, time_us, Feed::decode(feed).version,
                                        fence};
   size_t count = values.size();
@@ -508,16 +538,17 @@ void TransactionAttempt::send_prepare(size_t share, ReplyDone done) {
   std::string keys, other_keys;
   append_words(keys, Argv(sent.keys).first(decides ? 1 : sent.keys.size()));
   for (size_t other = 0; other < shares_.size(); ++other) {
-    if (other != share && (decides || other == anchor_)) put_bytes(other_keys, shares_[other].first_key);
+    if (other != share && (decides || other == anchor_))
+      put_bytes(other_keys, encode_range_key(plan_.id, shares_[other].range_key()));
   }
   const std::string body = PrepareRequest{decides,    plan_.writer,         part.last_version, keys,
                                           other_keys, part.effects.bytes(), part.notices,      part.receipts}
                                .encode();
-  const std::vector<std::string> words = optional_step_arguments();
+  const std::vector<std::string> words = optional_step_arguments(sent);
   const std::vector<std::string_view> views(words.begin(), words.end());
   const bool takes_room = plan_.takes_room || evaluator().cache.took_room;
-  sender_.send(takes_room ? kShareStep : kShareDeletingStep, sent.first_key, {plan_.id, sent.token, body, views},
-               std::move(done));
+  sent.sender.send(takes_room ? kShareStep : kShareDeletingStep, sent.first_key, {plan_.id, sent.token, body, views},
+                   std::move(done));
 }
 
 // Handles the reply to the commit step. If its outcome is unknown, the anchor range may still have the decision record.
@@ -532,35 +563,41 @@ void TransactionAttempt::on_decision_reply(std::string_view reply) {
     return end_and_notify_owner(trouble_.value_or(End::kAgain), std::string(error_));
   }
   auto told = [self = shared_from_this(), outcome, error = std::string(reply)](std::string_view decision) {
-    if (decision == kCommitted && outcome == Outcome::kUnknown && !self->sender_.needs_all_copies())
+    if (decision == kCommitted && outcome == Outcome::kUnknown &&
+        !self->shares_[self->anchor_].sender.needs_all_copies())
       return self->resolve_intents_and_finish();
     if (decision == kCommitted || decision == kAborted)
       self->sender_.send_resolve_steps(self->plan_.id, self->non_anchor_range_keys(),
                                        encode_commit_or_abort(decision == kCommitted), {});
     self->end_and_notify_owner(End::kUnknown, error);
   };
-  sender_.send(kAskAnchorStep, shares_[anchor_].first_key, {plan_.id, {}, {}, {}}, std::move(told),
-               loop_.now() + kAskAnchorFor);
+  shares_[anchor_].sender.send(kAskAnchorStep, shares_[anchor_].first_key, {plan_.id, {}, {}, {}}, std::move(told),
+                               loop_.now() + kAskAnchorFor);
 }
 
 void TransactionAttempt::resolve_intents_and_finish() {
   CAIRN_ASSERT_MSG(preparing_ == deciding_, "an attempt with intents succeeds without a decision");
   if (!deciding_ || shares_.size() == 1) return end_and_notify_owner(End::kDone);
-  Task resolved =
-      plan_.awaits_all ? Task([self = shared_from_this()] { self->end_and_notify_owner(End::kDone); }) : Task();
+  // The decision may vanish with its keyspace. So the client hears of it only when the other keyspaces have followed.
+  const RangeShare& anchor = shares_[anchor_];
+  const auto is_elsewhere = [&](const RangeShare& share) {
+    return share.sender.keyspace() != anchor.sender.keyspace();
+  };
+  const bool awaits_all =
+      plan_.awaits_all || (!is_default(anchor.sender.keyspace()) && std::ranges::any_of(shares_, is_elsewhere));
+  Task resolved = awaits_all ? Task([self = shared_from_this()] { self->end_and_notify_owner(End::kDone); }) : Task();
   size_t keys = 0;
   for (const RangeShare& share : shares_) keys += share.keys.size();
   const size_t ranges_at_once = std::max<size_t>(shares_.size() * keys_in_turn_max_ / keys, 1);
-  intent_resolver_.propagate_commit_to_participants(sender_, plan_.id, shares_[anchor_].first_key,
-                                                    non_anchor_range_keys(), plan_.writer, std::move(resolved),
-                                                    ranges_at_once);
-  if (!plan_.awaits_all) end_and_notify_owner(End::kDone);
+  intent_resolver_.propagate_commit_to_participants(anchor.sender, plan_.id, anchor.first_key, non_anchor_range_keys(),
+                                                    plan_.writer, std::move(resolved), ranges_at_once);
+  if (!awaits_all) end_and_notify_owner(End::kDone);
 }
 
-std::vector<std::string> TransactionAttempt::non_anchor_range_keys() const {
-  std::vector<std::string> keys;
+std::vector<RangeKey> TransactionAttempt::non_anchor_range_keys() const {
+  std::vector<RangeKey> keys;
   for (const RangeShare& share : shares_) {
-    if (&share != &shares_[anchor_]) keys.push_back(share.first_key);
+    if (&share != &shares_[anchor_]) keys.push_back(share.range_key());
   }
   return keys;
 }
@@ -576,8 +613,8 @@ void TransactionAttempt::release_locks() {
     ReplyDone note_kill;
     if (plan_.killed)
       note_kill = [killed = plan_.killed](std::string_view reply) { *killed |= reply == kScriptKilled; };
-    sender_.send(preparing_ ? kResolveStep : kReleaseStep, share.first_key, {plan_.id, token, body, {}},
-                 std::move(note_kill));
+    share.sender.send(preparing_ ? kResolveStep : kReleaseStep, share.first_key, {plan_.id, token, body, {}},
+                      std::move(note_kill));
   }
 }
 
@@ -657,7 +694,9 @@ void TransactionAttempt::continue_later(Next next) {
 void TransactionAttempt::record_retry_or_failure(std::string_view reply) {
   const Outcome outcome = outcome_of(reply);
   if (over_ || trouble_ == End::kFailed) return;
-  if (reply == kKeysTaken || reply == kLocksLost || outcome == Outcome::kRangeChanged || outcome == Outcome::kUnknown) {
+  const bool has_moved = plan_.follows_moves && (is_error(reply, kFenced) || reply == kKeyspaceConverted);
+  if (has_moved || reply == kKeysTaken || reply == kLocksLost || outcome == Outcome::kRangeChanged ||
+      outcome == Outcome::kUnknown) {
     trouble_ = reply == kKeysTaken && evaluations_ > 0 ? End::kCollision : trouble_.value_or(End::kAgain);
     return;
   }
@@ -697,15 +736,16 @@ void TransactionAttempt::renew_lock_leases() {
   for (size_t share = 0; share < shares_.size() && !over_; ++share) {
     const bool awaits = may_wait && shares_[share].asked != kNever;
     if ((shares_[share].token.empty() && !awaits) || std::exchange(shares_[share].renewing, true)) continue;
-    sender_.send(kRenewStep, shares_[share].first_key, {plan_.id, awaits ? kAwaitsLocks : "", body, {}},
-                 [self = shared_from_this(), share](std::string_view reply) {
-                   RangeShare& renewed = self->shares_[share];
-                   renewed.renewing = false;
-                   if (reply == kStepDone && renewed.asked != kNever) renewed.asked = self->loop_.now();
-                   if (reply == kScriptKilled && !self->preparing_) self->end_and_notify_owner(End::kFailed, reply);
-                   if (reply == kLocksLost && (self->lent_ || self->awaits_thread_ || self->evaluator().is_paused()))
-                     self->end_and_notify_owner(End::kAgain);
-                 });
+    shares_[share].sender.send(
+        kRenewStep, shares_[share].first_key, {plan_.id, awaits ? kAwaitsLocks : "", body, {}},
+        [self = shared_from_this(), share](std::string_view reply) {
+          RangeShare& renewed = self->shares_[share];
+          renewed.renewing = false;
+          if (reply == kStepDone && renewed.asked != kNever) renewed.asked = self->loop_.now();
+          if (reply == kScriptKilled && !self->preparing_) self->end_and_notify_owner(End::kFailed, reply);
+          if (reply == kLocksLost && (self->lent_ || self->awaits_thread_ || self->evaluator().is_paused()))
+            self->end_and_notify_owner(End::kAgain);
+        });
   }
 }
 

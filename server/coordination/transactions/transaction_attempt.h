@@ -10,6 +10,7 @@
 // Invariant: from then on the attempt aborts nothing, unless the anchor has said that it did not commit.
 #pragma once
 
+#include <set>
 #include "base/memory_budget.h"
 #include "server/coordination/transactions/intent_resolver.h"
 #include "server/coordination/transactions/transaction_evaluator.h"
@@ -22,6 +23,15 @@ inline constexpr Duration kAttemptsFor = 120 * kSecond;
 
 // The errors of all transactions that would fit into a single range begin with this.
 inline constexpr std::string_view kTooLargeAcrossRanges = "-ERR a transaction across ranges may ";
+
+// A key that an attempt locks although no command names it.
+struct FurtherKey {
+  std::string name;
+  std::optional<KeyspaceId> stands_in = {};  // If this is set, the key only stands for its range in that keyspace.
+
+  auto operator<=>(const FurtherKey&) const = default;
+};
+using FurtherKeys = std::set<FurtherKey>;
 
 // The callbacks of its unanswered requests keep an attempt alive. Thread safety: on the range loop.
 class TransactionAttempt : public std::enable_shared_from_this<TransactionAttempt> {
@@ -44,6 +54,10 @@ class TransactionAttempt : public std::enable_shared_from_this<TransactionAttemp
     std::optional<RangeId> anchor =
         {};               // The range that is to store the decision, if it is not the one with most effects.
     uint64_t writer = 0;  // The connection that has sent the commands. 0: they are from several.
+    // A key that its range refuses is moving to another keyspace, where a later attempt will find it.
+    bool follows_moves = false;
+    uint64_t switches = 0;     // How many key moves had switched when the attempt began.
+    bool must_divide = false;  // The commands cannot run together, whatever their keys hold.
     // The attempt ends only when every range has applied its writes, and not as soon as the commit is decided.
     bool awaits_all = false;
     // For each key that an EXEC watches, the token that WATCH got for it, which shows whether the key has changed
@@ -76,7 +90,7 @@ class TransactionAttempt : public std::enable_shared_from_this<TransactionAttemp
                      std::shared_ptr<TransactionEvaluator> evaluation, Owner owner);
 
   // The attempt locks `extra_keys_to_lock` besides the keys that its commands name.
-  void start(KeyNames extra_keys_to_lock);
+  void start(FurtherKeys extra_keys_to_lock);
   void renew_locks_and_check_timeouts();  // Renews the locks, and enforces the time limits.
   void cancel_for_shutdown();             // The node stops: cancels the evaluation, and tells the owner nothing more.
 
@@ -88,8 +102,10 @@ class TransactionAttempt : public std::enable_shared_from_this<TransactionAttemp
   TransactionEvaluator& evaluator();
   // After the attempt has ended, returns the keys that the next attempt should lock besides those that the commands
   // name: the ones given to start(), and the ones discovered while the commands ran.
-  KeyNames take_further_keys() { return std::move(further_keys_); }
-  size_t scanned_range_count() const;                  // The number of ranges whose keys a script has listed.
+  FurtherKeys take_further_keys() { return std::move(further_keys_); }
+  size_t scanned_range_count() const;  // The number of ranges whose keys a script has listed.
+  // After End::kLists, this is the keyspace whose keys the script was listing.
+  KeyspaceId listed_keyspace() const { return listed_keyspace_; }
   const std::string& error() const { return error_; }  // The error as a complete RESP reply.
   // True: the range that decides the transaction was asked to commit, and has not refused.
   bool wrote() const { return deciding_; }
@@ -102,7 +118,8 @@ class TransactionAttempt : public std::enable_shared_from_this<TransactionAttemp
   // The part of the transaction that lies in one range.
   struct RangeShare {
     std::optional<RangeId> range;
-    std::string first_key;  // The requests of the transaction are routed to the range by this key.
+    TransactionStepSender sender;  // For the keyspace of the range.
+    std::string first_key;         // The requests of the transaction are routed to the range by this key.
     std::vector<std::string_view> keys = {};
     size_t name_bytes = 0;           // Of `keys`.
     std::vector<Key*> lacking = {};  // The keys whose lock or rows are still to be fetched.
@@ -115,6 +132,7 @@ class TransactionAttempt : public std::enable_shared_from_this<TransactionAttemp
     // `lists`: the next request fetches names of keys for a script. `has_listed`: this or an earlier request was to do
     // so.
     bool lists = false, has_listed = false;
+    RangeKey range_key() const { return {sender.keyspace(), first_key}; }
     bool needs_rows() const { return lists || !lacking.empty(); }
   };
 
@@ -147,9 +165,9 @@ class TransactionAttempt : public std::enable_shared_from_this<TransactionAttemp
   size_t release_locks_in_range(size_t share);
   size_t prepare_range(size_t share);
   void send_prepare(size_t share, ReplyDone done);
-  std::vector<std::string> optional_step_arguments();
+  std::vector<std::string> optional_step_arguments(const RangeShare& share);
   // Returns one key of each range except the one that stores the commit decision.
-  std::vector<std::string> non_anchor_range_keys() const;
+  std::vector<RangeKey> non_anchor_range_keys() const;
   void renew_lock_leases();
 
   // Begins a round of parallel requests, which are sent between this call and continue_if_last_reply(). `next` runs
@@ -176,13 +194,14 @@ class TransactionAttempt : public std::enable_shared_from_this<TransactionAttemp
   // One iteration of the event loop deals with about this many keys. Then other clients are served.
   const size_t keys_in_turn_max_;
   size_t keys_in_turn_ = 0;
-  KeyNames further_keys_;
+  FurtherKeys further_keys_;
   KeyNames awaited_keys_;  // The keys of runs on which clients are blocked.
   // The keys to be locked at the start that have not been passed to TransactionEvaluator::want() yet.
   std::vector<std::string_view> unwanted_;
   // Keys whose rows the commands need, and that are not assigned to a range yet. They are taken from the back.
   std::vector<Key*> unplaced_;
   std::vector<RangeShare> shares_;
+  KeyspaceId listed_keyspace_;
   size_t anchor_ = 0;                // The index in shares_ of the anchor, the range that stores the commit decision.
   TransactionEvaluator::Time time_;  // The latest clock reading that a leader has sent when it granted locks.
   uint32_t evaluations_ = 0, rounds_ = 0;  // A run that pauses counts as one evaluation.

@@ -73,7 +73,11 @@ void TransactionCoordinator::execute_run(std::vector<OwnedCommand> run) {
 }
 
 TransactionStepSender TransactionCoordinator::make_step_sender(KeyspaceId keyspace) const {
-  return {ranges_, router_, keyspace, node_.gate(keyspace)};
+  return {ranges_, router_, keyspace, node_};
+}
+
+TransactionStepSender TransactionCoordinator::make_step_sender(KeyspaceId keyspace, std::string_view key) const {
+  return make_step_sender(is_default(keyspace) ? hub_.keyspaces.database_zero->keyspace_of(key) : keyspace);
 }
 
 // ---- the queues of connections ----
@@ -97,7 +101,7 @@ void TransactionCoordinator::add_load_to_first_key_range(const CommandCall& call
   if ((call.spec->flags & kUpkeep) != 0) return;
   std::string_view first;
   for_each_key(*call.spec, call.argv, [&](std::string_view key) { first = first.empty() ? key : first; });
-  const std::optional<RangeId> range = make_step_sender(call.place.keyspace).range_of(first);
+  const std::optional<RangeId> range = make_step_sender(call.place.keyspace, first).range_of(first);
   if (!range) return;
   TransactionTally& counted = tallies_[*range];
   if (counted.count == 0) counted.key = first.substr(0, LoadSample::kPrefixBytes);
@@ -159,7 +163,11 @@ void TransactionCoordinator::coordinate_here(TransactionBatch batch) {
 bool TransactionCoordinator::can_forward(const TransactionBatch& batch) const {
   if (batch.members.size() > kGroupMax && node_.level() < kPipelineRunsLevel) return false;
   const auto may_go = [](const PendingTransaction& one) { return one.may_forward && one.can_share_commit(); };
-  return !stopped_ && std::ranges::all_of(batch.members, may_go) &&
+  bool has_one_keyspace = true;
+  if (!hub_.keyspaces.rules.empty())
+    batch.for_each_named_key(
+        [&](std::string_view key) { has_one_keyspace &= hub_.keyspaces.stays_in(batch.keyspace(), key); });
+  return !stopped_ && has_one_keyspace && std::ranges::all_of(batch.members, may_go) &&
          !hub_.listeners.tracking.tracks(batch.first().target().id) && !audience_->any(Topic::kCommands) &&
          !hub_.keyspaces.imports.contains(batch.keyspace()) && !make_step_sender(batch.keyspace()).needs_all_copies();
 }
@@ -255,7 +263,8 @@ void TransactionCoordinator::serve_forwarded(const CommandCall& call, Replica& l
 bool TransactionCoordinator::can_still_commit(const BatchOrigin& origin, KeyspaceId keyspace) {
   if (!origin.target.wants_receipt) return true;
   Replica* replica = ranges_.find(origin.range);
-  return replica != nullptr && replica->leads() && make_step_sender(keyspace).range_of(origin.key) == origin.range &&
+  return replica != nullptr && replica->leads() && hub_.keyspaces.stays_in(keyspace, origin.key) &&
+         make_step_sender(keyspace).range_of(origin.key) == origin.range &&
          (replica->admits(origin.target, origin.term, 0) || CAIRN_PLANTED("forwarded-transaction-unfenced"));
 }
 

@@ -32,6 +32,8 @@ class TransactionCoordinator final : DataPlanePart, private TransactionGroups::O
   void enqueue_for_session(PendingTransaction transaction);  // It may be answered inside this call.
   void execute_run(std::vector<OwnedCommand> run);           // See CommandSink::execute_run().
   TransactionStepSender make_step_sender(KeyspaceId keyspace) const;
+  // Returns the sender for the keyspace in which a transaction of `keyspace` finds this key.
+  TransactionStepSender make_step_sender(KeyspaceId keyspace, std::string_view key) const;
 
   // Runs a request that has reached `leader`, and concerns other ranges of this node too.
   void serve_forwarded(const CommandCall& call, Replica& leader);
@@ -80,7 +82,7 @@ class TransactionCoordinator final : DataPlanePart, private TransactionGroups::O
   RangeRouter& router_;
   SessionHub& hub_;
   const std::shared_ptr<const SubscriberCounts> audience_;
-  LockFreeReader reader_{*this, ranges_, router_};
+  LockFreeReader reader_{*this, ranges_, router_, hub_};
   TransactionGroups groups_{*this, *this, ranges_, router_, hub_, audience_};
   std::map<uint64_t, Line> lines_;  // The map's key is the session.
   TransactionTallies tallies_;

@@ -8,8 +8,10 @@
 #include "server/commands/index/index_rows.h"
 #include "server/commands/key_access.h"
 #include "server/commands/keys.h"
+#include "server/commands/keyspaces/row_translation.h"
 #include "server/commands/messages/subscriber_counts.h"
 #include "server/commands/once.h"
+#include "server/commands/rows/row_class.h"
 #include "server/commands/transaction.h"
 #include "server/replica/evaluation/data_entry.h"
 #include "server/replica/evaluation/long_strings.h"
@@ -56,29 +58,43 @@ bool has_cross_range_rename(const Notices& notices, TransactionReadCache& rows) 
   });
 }
 
+// Gives `copy` the meta rows that the run has written for keys of `keyspace`, under the row keys that they have there.
+void copy_written_meta_rows(const TransactionReadCache& rows, BackgroundWrites& written, KeyspaceId keyspace,
+                            BackgroundWrites& copy) {
+  constexpr char kMetaKind = static_cast<char>(sharding::RowKind::kMeta);
+  for (const auto& [prefix, key] : rows.keys()) {
+    const Overlay::Row* meta = key.keyspace == keyspace ? written.find_latest_write(prefix + kMetaKind) : nullptr;
+    if (meta == nullptr) continue;
+    const std::string row_key = prefix_of_key(keyspace, key.name) + kMetaKind;
+    meta->deleted ? copy.remove(row_key) : copy.put(row_key, meta->value);
+  }
+}
+
 }  // namespace
 
 bool TransactionEvaluator::Facts::needs_old_rows() const {
-  return (audience->events() & kEventsOfOldRow) != 0 || !keyspace.feed.empty() ||
-         (indexes && indexes->has_index_with_scope(search::Scope::kGlobal));
+  return (audience->events() & kEventsOfOldRow) != 0 || keyspaces.has_feed() ||
+         (keyspaces.own().indexes && keyspaces.own().indexes->has_index_with_scope(search::Scope::kGlobal));
 }
 
 TransactionEvaluator::TransactionEvaluator(std::vector<OwnedCommand> commands, Facts facts)
     : RowView({.level = facts.level,
-               .range = &facts_.keyspace,
+               .range = &facts_.shape,
                .limits = facts.options,
-               .retention = facts.retention,
-               .catalog = facts.indexes.get(),
+               .retention = facts.keyspaces.own().retention,
+               .catalog = facts.keyspaces.own().indexes.get(),
                .audience = facts.audience.get(),
                .leader = nullptr,
                .bulk = nullptr,
                .remote = this}),
       commands_(std::move(commands)),
       facts_(std::move(facts)),
-      rows_(facts_.keyspace.keyspace_id, facts_.options.origin_rows_max),
+      rows_(range->keyspace_id, facts_.options.origin_rows_max,
+            facts_.keyspaces.spans_database() ? &facts_.keyspaces.database() : nullptr),
       replies_(commands_.size()),
       refusals_(commands_.size()),
       script_calls_(commands_.size()) {
+  if (facts_.keyspaces.spans_database()) spanned = &facts_.keyspaces;
   if (catalog != nullptr &&
       (catalog->has_index_with_scope(search::Scope::kGlobal) || catalog->has_index_with_scope(search::Scope::kAsync)))
     index_updater_.emplace(static_cast<RowView&>(*this));
@@ -179,7 +195,7 @@ bool TransactionEvaluator::suspend_until_rows_fetched() {
 TransactionEvaluator::Result TransactionEvaluator::run_and_distribute_effects() {
   events = audience->events();
   if (facts_.lacks_old_rows) events &= ~kEventsOfOldRow;  // They may have been switched on since the attempt began.
-  if (!range->feed.empty()) events |= event_classes_needed_by_feed(*range);
+  events |= facts_.keyspaces.event_classes_of_feeds();
   Result result = Result::kDone;
   for (ptrdiff_t running = -1; result == Result::kDone && running != std::ranges::count(refusals_, Refusal::kNone);) {
     running = std::ranges::count(refusals_, Refusal::kNone);
@@ -220,8 +236,11 @@ TransactionEvaluator::Result TransactionEvaluator::run_commands() {
     replies_[i].clear();
     const size_t earlier_notices = notices.size();
     RespWriter reply(replies_[i], call.proto);
-    const KeyPlace place{call.place.keyspace, sharding::key_slot(first_key(*call.spec, call.argv))};
-    EvalStatus status = evaluate_at(place, *call.spec, call.argv, *this, reply, lookups_);
+    const KeyPlace place{range->keyspace_id, sharding::key_slot(first_key(*call.spec, call.argv))};
+    const std::string_view error = spanned != nullptr ? spanned->apply_settings(*this, *call.spec, call.argv) : "";
+    if (!error.empty()) reply.error(error);
+    EvalStatus status =
+        error.empty() ? evaluate_at(place, *call.spec, call.argv, *this, reply, lookups_) : EvalStatus::kRefused;
     release_large_scratch();
     const Refusal refusal = status == EvalStatus::kRefused ? Refusal::kByCommand : Refusal::kByIndex;
     if (index_updater_ && status == EvalStatus::kDone)
@@ -252,7 +271,7 @@ void TransactionEvaluator::store_refusal_under_token(size_t command) {
   std::string refusal = replies_[command];
   RespWriter reply(refusal, call.proto);
   // The run that was refused has read and written the same row, so nothing is missing.
-  (void)remember({*this, reply, call.place.keyspace, sharding::key_slot(token->key)}, *token, 0);
+  (void)remember({*this, reply, range->keyspace_id, sharding::key_slot(token->key)}, *token, 0);
 }
 
 // Divides effects and events among the ranges. An event is normally sent by the range of its key, in order with that
@@ -340,11 +359,15 @@ RowState TransactionEvaluator::page_of_keys(const storage::RowPage& page, std::s
   end.complete = !end.reached.starts_with(page.prefix);
   storage::RowPage stretch = page;
   stretch.bound = end.reached + '\0';
+  std::optional<BackgroundWrites> translated;
+  if (const KeyspaceId listed = keyspace_of_row(page.prefix); listed != range->keyspace_id)
+    copy_written_meta_rows(rows_, *own_, listed, translated.emplace(UINT64_MAX));
   uint64_t batch = 0;
-  return PendingRows(own_->sorted_rows(), stretch, work).merge(visit, {true, {}}, batch, [&](const RowVisit& merged) {
-    (void)std::ranges::all_of(shown, [&](const auto& row) { return merged(row.first, row.second); });
-    return RowState::kFound;
-  });
+  return PendingRows((translated ? translated : own_)->sorted_rows(), stretch, work)
+      .merge(visit, {true, {}}, batch, [&](const RowVisit& merged) {
+        (void)std::ranges::all_of(shown, [&](const auto& row) { return merged(row.first, row.second); });
+        return RowState::kFound;
+      });
 }
 
 // Whether a range stores mark rows is known only once the key is locked, so this may have to wait like a read.
@@ -355,8 +378,10 @@ bool TransactionEvaluator::has_marks(std::string_view key_prefix) const {
 }
 
 bool TransactionEvaluator::track_write_and_check_key_known(std::string_view row_key, bool is_prefix) {
-  if (index_updater_) index_updater_->track_key_of_written_row(row_key, is_prefix);
-  return find_or_fetch_key_of_row(row_key) != nullptr;
+  const TransactionReadCache::Key* key = find_or_fetch_key_of_row(row_key);
+  if (index_updater_ && key != nullptr && key->keyspace == range->keyspace_id)
+    index_updater_->track_key_of_written_row(row_key, is_prefix);
+  return key != nullptr;
 }
 
 void TransactionEvaluator::put(std::string_view row_key, std::string_view value) {

@@ -13,6 +13,7 @@
 #include "server/commands/scripting/script_time_limit.h"
 #include "server/coordination/transactions/guess_budget.h"
 #include "server/coordination/transactions/staged_effects.h"
+#include "server/coordination/transactions/transaction_keyspaces.h"
 #include "server/coordination/transactions/transaction_read_cache.h"
 #include "server/replica/evaluation/background_writes.h"
 #include "server/replica/evaluation/replica_options.h"
@@ -31,15 +32,14 @@ inline constexpr size_t kBytesOfTransactionKey = sizeof(TransactionReadCache::Ke
 // Thread safety: one thread at a time, but for cancel() and time_passed().
 class TransactionEvaluator final : private RowView, private RemoteKeys {
  public:
-  // What the node knows of the keyspace when the attempt begins.
+  // What the node knows when the attempt begins.
   struct Facts {
-    sharding::RangeDescriptor keyspace;  // Only the fields that all ranges of the keyspace have in common are set.
+    TransactionKeyspaces keyspaces;
+    sharding::RangeDescriptor shape;  // Only the fields that all ranges of the own keyspace have in common are set.
     std::shared_ptr<const SubscriberCounts> audience;
     uint32_t level = kOldestLevel;
-    Retention retention;
     ReplicaOptions options;
     uint64_t seed = 0;
-    std::shared_ptr<const indexing::Catalog> indexes = {};  // The indexes of the keyspace, as this node knows them.
     // The rows are fetched with RowRequest::overwrites. Requires: !needs_old_rows() when the attempt began.
     bool lacks_old_rows = false;
 

@@ -80,6 +80,18 @@ std::optional<uint64_t> sole_script_identity(const std::vector<TransactionBatch>
   return ScriptCall::parse(command.call(argv).argv).transform(&ScriptCall::program_identity_hash);
 }
 
+// The keyspace may have been converted since the commands were sent, or have given all their keys to another one. The
+// transactions of `default` follow the prefix rules anyway.
+KeyspaceId present_keyspace_of(const std::vector<TransactionBatch>& batches, const KeyspaceChoices& choices) {
+  const KeyspaceId keyspace = choices.successor_of(batches.front().keyspace());
+  if (is_default(keyspace) || std::ranges::count(choices.rules, keyspace, &KeyspaceChoices::Rule::from) == 0)
+    return keyspace;
+  std::set<KeyspaceId> takers;
+  for (const TransactionBatch& batch : batches)
+    batch.for_each_named_key([&](std::string_view key) { takers.insert(choices.keyspace_of({0, keyspace}, key)); });
+  return takers.size() == 1 && choices.database_zero->has_leader(*takers.begin()) ? *takers.begin() : keyspace;
+}
+
 BatchResult result_of_batch(const TransactionBatch& batch, std::vector<std::string> replies,
                             TransactionEvaluator& evaluator) {
   BatchResult result{.replies = std::move(replies), .script_time_us = evaluator.last_script_time_us()};
@@ -155,11 +167,12 @@ TransactionGroups::Group* TransactionGroups::find_group_with_key_of(TransactionB
 std::optional<TransactionGroups::Nodes> TransactionGroups::nodes_for_mixing(const TransactionBatch& batch) const {
   if (batch.members.size() > 1 || !ignores_string_values(*batch.first().spec()) || batch.has_many_keys())
     return std::nullopt;
-  const TransactionStepSender sender(ranges_, router_, batch.keyspace(), node_.gate(batch.keyspace()));
+  const TransactionStepSender sender(ranges_, router_, batch.keyspace(), node_);
   const sharding::RangeDescriptor* first = nullptr;
   bool can_mix = true, has_several_ranges = false;
   batch.for_each_named_key([&](std::string_view key) {
-    const std::optional<RangeId> range = can_mix ? sender.range_of(key) : std::nullopt;
+    const std::optional<RangeId> range =
+        can_mix && hub_.keyspaces.stays_in(batch.keyspace(), key) ? sender.range_of(key) : std::nullopt;
     const sharding::RangeDescriptor* row = range ? node_.directory.find_range(*range) : nullptr;
     if (first == nullptr) first = row;
     const auto node_of = &sharding::Members::value_type::first;
@@ -311,20 +324,26 @@ void TransactionGroups::begin_attempt_of(Group& group) {
   for (const TransactionBatch& batch : group.batches) {
     for (const PendingTransaction& member : batch.members) commands.push_back(member.command);
   }
-  const KeyspaceId keyspace = group.batches.front().keyspace();
+  const KeyspaceId keyspace = present_keyspace_of(group.batches, hub_.keyspaces);
+  if (std::exchange(group.keyspace, keyspace) != keyspace) group.further_keys.clear();
   const auto script = listing_scripts_.empty() ? std::nullopt : sole_script_identity(group.batches);
   if (script && listing_scripts_.contains(*script))
     group.listings = std::max(group.listings, kRangesListedSinglyMax + 1);
   if (group.listings > kRangesListedSinglyMax) {
-    for (const sharding::RangeMap::Span& span : ranges_.map().spans(keyspace)) {
-      const std::string start = is_ordered(keyspace) ? span.start_key : sharding::slot_bound(keyspace, span.first_slot);
-      group.further_keys.insert(routing_key_for_position(keyspace, start));
+    if (group.listed_keyspaces.empty()) group.listed_keyspaces.insert(keyspace);
+    for (const KeyspaceId listed : group.listed_keyspaces) {
+      for (const sharding::RangeMap::Span& span : ranges_.map().spans(listed)) {
+        const std::string start = is_ordered(listed) ? span.start_key : sharding::slot_bound(listed, span.first_slot);
+        group.further_keys.emplace(routing_key_for_position(listed, start), listed);
+      }
     }
   }
+  // An earlier attempt may have listed a keyspace that has been converted or deleted since.
+  std::erase_if(group.further_keys,
+                [&](const FurtherKey& key) { return key.stands_in && router_.is_keyspace_deleted(*key.stands_in); });
   const ReplyTarget& target = commands.front().target();
   const TransactionStepSender sender =
-      TransactionStepSender(ranges_, router_, keyspace, node_.gate(keyspace), target.consistency)
-          .with_trace_id(target.trace);
+      TransactionStepSender(ranges_, router_, keyspace, node_, target.consistency).with_trace_id(target.trace);
   if (target.trace != 0)
     loop_.traces().add(target.trace, {}, {.kind = TraceStepKind::kTransactionBegun, .first = group.attempts});
   const auto before_prepare = [this, number = group.number] {
@@ -332,8 +351,11 @@ void TransactionGroups::begin_attempt_of(Group& group) {
     if (!std::ranges::all_of(preparing.batches, [&](const auto& one) { return owner_.is_wanted(one); })) return false;
     return add_receipts_to_attempt(preparing);
   };
-  TransactionEvaluator::Facts facts = evaluator_settings_for(keyspace);
-  TransactionAttempt::Plan plan = make_attempt_plan(group, facts);
+  const CommandScope scope = node_.level() >= kDatabaseZeroLevel
+                                 ? scope_of_commands(commands, *hub_.keyspaces.database_zero)
+                                 : CommandScope::kOwnKeyspace;
+  TransactionEvaluator::Facts facts = evaluator_settings_for(keyspace, scope);
+  TransactionAttempt::Plan plan = make_attempt_plan(group, facts, scope);
   facts.lacks_old_rows = plan.overwrites;
   const auto attempt = group.attempt = std::make_shared<TransactionAttempt>(
       loop_, intent_resolver_, sender, std::move(plan),
@@ -343,11 +365,16 @@ void TransactionGroups::begin_attempt_of(Group& group) {
   attempt->start(std::exchange(group.further_keys, {}));
 }
 
-TransactionAttempt::Plan TransactionGroups::make_attempt_plan(Group& group, const TransactionEvaluator::Facts& facts) {
+TransactionAttempt::Plan TransactionGroups::make_attempt_plan(Group& group, const TransactionEvaluator::Facts& facts,
+                                                              CommandScope scope) {
   TransactionAttempt::Plan plan{.id = {}, .without_text = true, .is_group = count_members(group.batches) > 1};
   for (const uint64_t part :
        {uint64_t{node_.identity.node.value}, uint64_t{node_.identity.incarnation.value}, ++last_number_})
     put_varint(plan.id, part);
+  if (facts.keyspaces.spans_database()) plan.id += kAcrossKeyspacesMark;
+  plan.follows_moves = facts.level >= kDatabaseZeroLevel && loop_.now() < group.began + patience_with_moves(node_);
+  plan.switches = hub_.keyspaces.switches;
+  plan.must_divide = scope == CommandScope::kBoth;
   plan.overwrites = !facts.needs_old_rows();
   plan.has_only_runs = plan.is_group && std::ranges::all_of(group.batches, &TransactionBatch::is_run);
   plan.anchor = group.anchor;
@@ -387,28 +414,47 @@ TransactionAttempt::Plan TransactionGroups::make_attempt_plan(Group& group, cons
   return plan;
 }
 
-TransactionEvaluator::Facts TransactionGroups::evaluator_settings_for(KeyspaceId keyspace) const {
+KeyspaceSettings TransactionGroups::settings_of(KeyspaceId keyspace) const {
   const KeyspaceRecord& record = node_.directory.keyspace(keyspace);
-  TransactionEvaluator::Facts facts{
-      {},
-      audience_,
-      node_.level(),
-      {record.retention_ms, leased_import(keyspace, hub_), hub_.size_limits->cache_state_of(keyspace)},
-      node_.options.replica,
-      loop_.random() | 1};
-  facts.keyspace.keyspace_id = keyspace;
-  facts.keyspace.number = record.number;
-  facts.keyspace.feed = node_.directory.feed(keyspace);
+  KeyspaceSettings facts{
+      std::string(node_.directory.feed(keyspace)),
+      {record.retention_ms, leased_import(keyspace, hub_), hub_.size_limits->cache_state_of(keyspace)}};
   facts.indexes = node_.directory.indexes(keyspace).catalog;
   // During a recovery, ranges that have lost postings serve before the metadata says that the indexes are built again.
   if (facts.indexes && has_unrecorded_lost_nodes(node_.identity.given_up, node_.directory))
     facts.indexes = indexing::with_pending_repairs(*facts.indexes);
-  // This gives a script a proper error for a key that a prefix rule assigns to another keyspace. The leaders refuse
-  // such a key in any case.
-  for (const KeyspaceChoices::Rule& rule : hub_.keyspaces.rules) {
-    if (rule.from == keyspace) facts.keyspace.fenced.push_back(rule.prefix);
-  }
   return facts;
+}
+
+// The fenced prefixes give a script a proper error for a key that the transaction cannot reach.
+TransactionEvaluator::Facts TransactionGroups::evaluator_settings_for(KeyspaceId keyspace, CommandScope scope) const {
+  KeyspaceSettings own = settings_of(keyspace);
+  sharding::RangeDescriptor shape;
+  shape.keyspace_id = keyspace;
+  shape.feed = own.feed;
+  std::shared_ptr<const DatabaseZero> spanned;
+  TransactionKeyspaces::Others others;
+  const std::shared_ptr<const DatabaseZero>& database = hub_.keyspaces.database_zero;
+  if (scope == CommandScope::kDatabaseZero && !(database->routes.empty() && is_default(keyspace))) {
+    spanned = database;
+    for (const KeyspaceId other : database->keyspaces_of_prefix({})) {
+      if (other != keyspace) others.emplace(other, settings_of(other));
+    }
+    for (const DatabaseZero::Route& route : database->routes) {
+      if (!route.has_leader) shape.fenced.push_back(route.prefix);
+    }
+  } else {
+    shape.number = node_.directory.keyspace(keyspace).number;
+    for (const KeyspaceChoices::Rule& rule : hub_.keyspaces.rules) {
+      if (rule.from == keyspace) shape.fenced.push_back(rule.prefix);
+    }
+  }
+  return {TransactionKeyspaces(std::move(own), std::move(spanned), std::move(others)),
+          std::move(shape),
+          audience_,
+          node_.level(),
+          node_.options.replica,
+          loop_.random() | 1};
 }
 
 // The replies of forwarded batches commit with their writes, so that their nodes can learn them if this one dies.
@@ -463,6 +509,8 @@ void TransactionGroups::finish_or_retry(uint64_t number, End outcome) {
 void TransactionGroups::schedule_retry(Group& group, End outcome) {
   counters_.transactions.retries.add_owned();
   group.further_keys = group.attempt->take_further_keys();
+  const bool lists_another =
+      outcome == End::kLists && group.listed_keyspaces.insert(group.attempt->listed_keyspace()).second;
   group.attempt.reset();
   for (TransactionBatch& batch : group.batches) {
     if (batch.held_up == kNever) hot_keys_.count_conflict(batch, batch.held_up = loop_.now());
@@ -470,7 +518,7 @@ void TransactionGroups::schedule_retry(Group& group, End outcome) {
   group.writes = group.writes || outcome == End::kWrites;
   group.collisions += outcome == End::kCollision ? 1 : 0;
   // An attempt that has locked all ranges can lack one only if the ranges have changed.
-  if (outcome == End::kLists && group.listings++ > kRangesListedSinglyMax) outcome = End::kAgain;
+  if (outcome == End::kLists && group.listings++ > kRangesListedSinglyMax && !lists_another) outcome = End::kAgain;
   // After the first conflict, the group queues for its locks. Further failures come from ranges that are draining or
   // have just changed, so it backs off.
   const bool waited = std::exchange(group.in_order, true) && group.attempts > 1 && outcome == End::kAgain;

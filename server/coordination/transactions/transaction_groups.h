@@ -60,11 +60,12 @@ class TransactionGroups : DataPlanePart {
   struct Group {
     uint64_t number = 0;
     Batches batches = {}, followers = {};
+    KeyspaceId keyspace = {};  // That of the last attempt.
     // The group takes further batches only up to this many transactions. It falls after a group has overrun its time on
     // the event loop, and rises with each group that follows.
     size_t members_max = kGroupMax;
     std::vector<uint64_t> claimed = {};  // Its entries in claims_.
-    KeyNames further_keys = {};          // The keys that earlier attempts have found while they evaluated.
+    FurtherKeys further_keys = {};       // The keys that earlier attempts have found while they evaluated.
     bool in_order = false, writes = false;
     // Set in a mixed group, whose batches need not have a key in common. So none may wait for another one's locks, and
     // all their ranges have replicas on exactly these nodes. Of a run, only one range need have those.
@@ -73,6 +74,7 @@ class TransactionGroups : DataPlanePart {
     uint32_t attempts = 0, collisions = 0;
     // How many attempts had to start over because a script listed the keys of a range that was not locked as a whole.
     uint32_t listings = 0;
+    std::set<KeyspaceId> listed_keyspaces = {};
     Instant began = 0;
     std::shared_ptr<TransactionAttempt> attempt = {};
     std::shared_ptr<bool> killed = {};  // See TransactionAttempt::Plan::killed.
@@ -94,8 +96,10 @@ class TransactionGroups : DataPlanePart {
   void start_attempt_later(const Group& group, Duration delay);
   void start_attempt(uint64_t number);
   void begin_attempt_of(Group& group);
-  TransactionAttempt::Plan make_attempt_plan(Group& group, const TransactionEvaluator::Facts& facts);
-  TransactionEvaluator::Facts evaluator_settings_for(KeyspaceId keyspace) const;
+  TransactionAttempt::Plan make_attempt_plan(Group& group, const TransactionEvaluator::Facts& facts,
+                                             CommandScope scope);
+  KeyspaceSettings settings_of(KeyspaceId keyspace) const;
+  TransactionEvaluator::Facts evaluator_settings_for(KeyspaceId keyspace, CommandScope scope) const;
   static bool add_receipts_to_attempt(Group& group);
   void finish_or_retry(uint64_t number, End outcome);
   void schedule_retry(Group& group, End outcome);

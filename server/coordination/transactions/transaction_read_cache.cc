@@ -78,6 +78,16 @@ bool needs_only_next_doubled_page(const Key& key) {
   });
 }
 
+// All transactions wait for their ranges in this order, whichever keyspace they evaluate in. Otherwise they could
+// deadlock.
+void sort_by_stored_rows(std::vector<Key*>& keys) {
+  std::vector<std::pair<std::string, Key*>> stored;
+  stored.reserve(keys.size());
+  for (Key* key : keys) stored.emplace_back(prefix_of_key(key->keyspace, key->name), key);
+  std::ranges::stable_sort(stored, {}, &std::pair<std::string, Key*>::first);
+  std::ranges::transform(stored, keys.begin(), &std::pair<std::string, Key*>::second);
+}
+
 }  // namespace
 
 std::string routing_key_for_position(KeyspaceId keyspace, std::string_view position) {
@@ -85,8 +95,9 @@ std::string routing_key_for_position(KeyspaceId keyspace, std::string_view posit
   return "\x01{" + std::string(tag_of_slot(slot_of_cursor(cursor_of_row(position)))) + "}";
 }
 
-TransactionReadCache::TransactionReadCache(KeyspaceId keyspace, uint32_t rows_max)
+TransactionReadCache::TransactionReadCache(KeyspaceId keyspace, uint32_t rows_max, const DatabaseZero* database)
     : keyspace_(keyspace),
+      database_(database),
       rows_at_once_(std::min<uint64_t>(kRowsAtOnce, rows_max)),
       pages_at_once_(std::min<uint64_t>(kPagesAtOnce, rows_max)),
       page_rows_(std::min<uint64_t>(kPageRows, rows_max)),
@@ -116,10 +127,22 @@ void TransactionReadCache::mark_page_for_fetch(Key& key, WantedPage page) const 
 Key& TransactionReadCache::find_or_add_key(std::string_view name) {
   std::string prefix = prefix_of_key(keyspace_, name);
   if (const auto known = by_prefix_.find(prefix); known != by_prefix_.end()) return *known->second;
+  return add_key(std::move(prefix), name, keyspace_of(name));
+}
+
+// Its rows get another id than those of the evaluation, so that no command takes it for the key of that name.
+void TransactionReadCache::add_stand_in(KeyspaceId keyspace, std::string_view name) {
+  if (database_ == nullptr) return void(find_or_add_key(name));
+  std::string prefix = prefix_of_key(keyspace == keyspace_ ? KeyspaceId{kDatabaseOfDefault} : keyspace, name);
+  if (!by_prefix_.contains(prefix)) add_key(std::move(prefix), name, keyspace);
+}
+
+Key& TransactionReadCache::add_key(std::string prefix, std::string_view name, KeyspaceId keyspace) {
   const auto at = keys_.try_emplace(std::move(prefix)).first;
   Key& key = at->second;
   key.name = name;
   key.prefix = at->first;
+  key.keyspace = keyspace;
   by_prefix_.emplace(key.prefix, &key);
   name_bytes_ += name.size();
   mark_key_for_fetch(key);
@@ -209,7 +232,9 @@ std::vector<Key*> TransactionReadCache::take_keys_to_fetch(bool reads_ahead) {
     if (reads_ahead && came_back && key->seen_bytes >= read_ahead_from_ && !needs_only_next_doubled_page(*key))
       key->wanted_bytes = key->all_bytes + 2 * std::exchange(key->seen_bytes, 0);
   }
-  if (missed_.size() == keys_.size()) {
+  if (database_ != nullptr) {
+    sort_by_stored_rows(missed_);
+  } else if (missed_.size() == keys_.size()) {
     std::ranges::transform(keys_, missed_.begin(), [](auto& entry) { return &entry.second; });
   } else {
     std::ranges::sort(missed_, {}, &Key::prefix);

@@ -8,6 +8,7 @@
 #include <span>
 
 #include "server/call/transaction_steps.h"
+#include "server/commands/keyspaces/database_zero.h"
 #include "server/coordination/transactions/key_listing.h"
 #include "server/replica/evaluation/committed_rows.h"
 #include "storage/rows/key_head.h"
@@ -33,7 +34,8 @@ class TransactionReadCache {
   // What is known and what is wanted of one key of the transaction.
   struct Key {
     std::string name;
-    std::string_view prefix = {};  // All row keys of the key begin with these bytes.
+    std::string_view prefix = {};  // All row keys of the key begin with these bytes, as the evaluation sees them.
+    KeyspaceId keyspace = {};      // The keyspace that stores the key.
     size_t share = kNoShare;       // The index of the key's range among the ranges of the attempt.
     bool locked = false;
     uint64_t versions = 0;  // The version counter of the key's range when it was locked. No row has a higher version.
@@ -66,7 +68,9 @@ class TransactionReadCache {
   // The map's key is Key::prefix, so the keys are in the order of their ranges.
   using Keys = std::map<std::string, Key, RowKeyLess>;
 
-  TransactionReadCache(KeyspaceId keyspace, uint32_t rows_max);  // `rows_max` is ReplicaOptions::origin_rows_max.
+  // `rows_max` is ReplicaOptions::origin_rows_max. With a `database`, each key is stored where its routes say, but its
+  // rows have the row keys of `keyspace` here. The database must outlive the cache.
+  TransactionReadCache(KeyspaceId keyspace, uint32_t rows_max, const DatabaseZero* database);
 
   const Keys& keys() const { return keys_; }
   size_t name_bytes() const { return name_bytes_; }
@@ -74,6 +78,11 @@ class TransactionReadCache {
   KeyListing& listing() { return listing_; }
   // Adds the key to the transaction if it is new, and counts it as missed then.
   Key& find_or_add_key(std::string_view name);
+  // Adds a key that only stands for its range in that keyspace, wherever the prefix rules would send it.
+  void add_stand_in(KeyspaceId keyspace, std::string_view name);
+  KeyspaceId keyspace_of(std::string_view key) const {
+    return database_ != nullptr ? database_->keyspace_of(key) : keyspace_;
+  }
   // Returns the key that the row belongs to, and calls find_or_add_key() for it. Null: the row belongs to no key.
   Key* find_or_add_key_of_row(std::string_view row_key);
 
@@ -101,6 +110,7 @@ class TransactionReadCache {
   void clear();  // Frees all keys and rows.
 
  private:
+  Key& add_key(std::string prefix, std::string_view name, KeyspaceId keyspace);
   Key* find_key_of_row(std::string_view row_key);
   storage::RowPage clamp_page_limits(storage::RowPage page) const;
   bool should_read_ahead(const Key& key) const;
@@ -108,6 +118,7 @@ class TransactionReadCache {
   void store_fetched_page(const storage::RowPage& asked, RowAnswer::Page page);
 
   const KeyspaceId keyspace_;
+  const DatabaseZero* const database_;
   const uint64_t rows_at_once_, pages_at_once_, page_rows_, read_ahead_from_;
   Keys keys_;
   // The same keys. Each row of a key is looked up several times, which in the tree took a tenth of a pipeline's time.

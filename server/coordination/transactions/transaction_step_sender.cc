@@ -1,7 +1,13 @@
 #include "server/coordination/transactions/transaction_step_sender.h"
 
+#include <algorithm>
 #include "base/assert.h"
+#include "base/plant.h"
 #include "base/wait_group.h"
+#include "server/cluster/planner/keyspace_grants.h"
+#include "server/cluster/state/key_move.h"
+#include "server/cluster/state/node_state.h"
+#include "server/commands/keyspaces/known_fences.h"
 #include "server/ranges/ranges.h"
 #include "server/replica/replica.h"
 #include "server/replica/transaction_participant.h"
@@ -17,16 +23,56 @@ std::vector<std::string_view> words_of_step(const CommandSpec& spec, std::string
   argv.insert(argv.end(), step.keys.begin(), step.keys.end());
   return argv;
 }
+
+bool may_span_keyspaces(std::string_view transaction) {
+  Decoder in(transaction);
+  for (int part = 0; part < 3; ++part) (void)in.varint();  // These are the node, its incarnation and a number.
+  return in.rest() == std::string_view(&kAcrossKeyspacesMark, 1);
+}
 }  // namespace
 
+std::string encode_range_key(std::string_view transaction, const RangeKey& range) {
+  std::string encoded;
+  if (may_span_keyspaces(transaction)) put_u32(encoded, range.keyspace.value);
+  return encoded += range.key;
+}
+
+RangeKey decode_range_key(std::string_view transaction, std::string_view encoded, KeyspaceId own_keyspace) {
+  Decoder in(encoded);
+  const KeyspaceId keyspace = may_span_keyspaces(transaction) ? KeyspaceId{in.u32()} : own_keyspace;
+  return {CAIRN_PLANTED("intent-asks-own-keyspace") ? own_keyspace : keyspace, std::string(in.rest())};
+}
+
+std::vector<std::string> known_fences_of(const NodeState& node, KeyspaceId keyspace) {
+  std::vector<std::string> prefixes = fenced_prefixes_of(node.directory, keyspace);
+  if (const std::optional<KeyMove>& move = node.directory.key_moves().running;
+      move && move->source == keyspace && !move->has_switched())
+    std::erase_if(prefixes, [&](const std::string& prefix) { return std::ranges::contains(move->prefixes, prefix); });
+  return prefixes;
+}
+
+Duration patience_with_moves(const NodeState& node) {
+  const std::optional<KeyMove>& move = node.directory.key_moves().running;
+  return ((move ? move->max_pause_ms : KeyMove::kUsualPauseMs) * kMillisecond) + node.options.wait_for_leader;
+}
+
+bool is_reply_of_lost_keyspace(std::string_view reply) {
+  return reply == kKeyspaceDeleted || reply == kKeyspaceConverted;
+}
+
 TransactionStepSender::TransactionStepSender(Ranges& ranges, RangeRouter& router, KeyspaceId keyspace,
-                                             const AckGate& gate, Consistency level)
-    : ranges_(&ranges),
-      router_(&router),
-      keyspace_(keyspace),
-      prepare_level_(is_weak(gate.required_durability(level, true)) ? Consistency::kQuorum : level),
-      other_level_(gate.mode == Durability::kQuorum ? Consistency::kDefault : Consistency::kQuorum),
-      needs_all_copies_(gate.required_durability(level, true) == Durability::kAll) {}
+                                             const NodeState& node, Consistency level)
+    : ranges_(&ranges), router_(&router), node_(&node), level_(level), keyspace_(keyspace) {
+  const AckGate gate = node.gate(keyspace);
+  prepare_level_ = is_weak(gate.required_durability(level, true)) ? Consistency::kQuorum : level;
+  other_level_ = gate.mode == Durability::kQuorum ? Consistency::kDefault : Consistency::kQuorum;
+  needs_all_copies_ = gate.required_durability(level, true) == Durability::kAll;
+}
+
+TransactionStepSender TransactionStepSender::in_keyspace(KeyspaceId keyspace) const {
+  if (keyspace == keyspace_) return *this;
+  return TransactionStepSender(*ranges_, *router_, keyspace, *node_, level_).with_trace_id(trace_);
+}
 
 TransactionStepSender TransactionStepSender::with_trace_id(TraceId trace) const {
   TransactionStepSender copy = *this;
@@ -36,6 +82,11 @@ TransactionStepSender TransactionStepSender::with_trace_id(TraceId trace) const 
 
 std::optional<RangeId> TransactionStepSender::range_of(std::string_view key) const {
   return router_->find_range_for_key({keyspace_, sharding::key_slot(key)}, is_ordered(keyspace_) ? key : "");
+}
+
+bool TransactionStepSender::knows_fences(std::span<const std::string> fenced, uint64_t switches) const {
+  return fenced.empty() || (node_->directory.key_moves().switches == switches &&
+                            knows_all_fences(encode_known_fences(known_fences_of(*node_, keyspace_)), fenced));
 }
 
 void TransactionStepSender::send(const CommandSpec& spec, std::string_view key, const TransactionStep& step,
@@ -61,14 +112,16 @@ std::string TransactionStepSender::try_lock_at_once(TransactionParticipant& part
   return participant.try_lock_at_once({&kTryStep, argv, {keyspace_, sharding::key_slot(key)}, 2, target});
 }
 
-void TransactionStepSender::send_resolve_steps(std::string_view id, const std::vector<std::string>& keys,
+void TransactionStepSender::send_resolve_steps(std::string_view id, const std::vector<RangeKey>& ranges,
                                                std::string_view body, std::function<void(bool all)> done) const {
   const auto all = std::make_shared<WaitGroup>([done = std::move(done)](bool ok) {
     if (done) done(ok);
   });
-  for (const std::string& key : keys) {
+  // The intents of a deleted keyspace are gone. A conversion deletes its source only after that has resolved them.
+  const auto end = [all](std::string_view reply) { all->end(reply == kStepDone || is_reply_of_lost_keyspace(reply)); };
+  for (const RangeKey& range : ranges) {
     all->begin();
-    send(kResolveStep, key, {id, {}, body, {}}, [all](std::string_view reply) { all->end(reply == kStepDone); });
+    in_keyspace(range.keyspace).send(kResolveStep, range.key, {id, {}, body, {}}, end);
   }
   all->end(true);
 }

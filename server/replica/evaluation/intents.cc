@@ -45,7 +45,7 @@ void Intents::update_from_applied_writes(std::string_view operations) {
 
 bool Intents::has_intent_on_row(std::string_view row_key) const {
   const std::string_view prefix = sharding::key_prefix_of(row_key);
-  return prefix.empty() || prefixes_.contains(prefix);
+  return prefix.empty() || prefixes_.contains(sharding::in_first_database(prefix));
 }
 
 void Intents::add_transaction_record(std::string_view id, std::string_view row) {

@@ -27,7 +27,7 @@ void KeyChangeWaiters::wake_waiters_of_written_keys(std::string_view operations,
   storage::BatchReader reader(operations);
   for (storage::Op op{}; !change_waiters_.empty() && reader.next(op);) {
     if (op.kind == storage::OpKind::kClear) expire_waiters_and_reservations(kNever);
-    const std::pair<std::string, std::string> first{sharding::changed_key_of(op.key), ""};
+    const std::pair<std::string, std::string> first{sharding::in_first_database(sharding::changed_key_of(op.key)), ""};
     for (auto at = by_keys_.lower_bound(first); at != by_keys_.end() && at->first == first.first;
          at = by_keys_.lower_bound(first)) {
       const std::string client = at->second;

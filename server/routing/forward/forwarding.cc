@@ -265,7 +265,7 @@ void Forwarding::pump(Streams::iterator at, const Item* located) {
     std::string reply;
     if (passed_by) {
       host_.deliver(item->command.target(), kPassedBy);
-    } else if (kind == Destination::Kind::kSplit) {
+    } else if (kind == Destination::Kind::kSplit || kind == Destination::Kind::kConverted) {
       host_.deliver(item->command.target(), sent_back_reply(item->command.call(argv)));
     } else if (gone) {
       host_.deliver(item->command.target(), error);

@@ -28,9 +28,10 @@ struct ForwardingMetrics {
 struct Destination {
   enum class Kind : uint8_t {
     kRange,
-    kUnknown,  // no range has its slot just now
-    kGone,     // It is bound to a range that has changed, or its keyspace was deleted. It gets `error` as its reply.
-    kSplit,    // It needs a sole range, and that has split. So it goes back to its session, to run as a transaction.
+    kUnknown,    // no range has its slot just now
+    kGone,       // It is bound to a range that has changed, or its keyspace was deleted. It gets `error` as its reply.
+    kSplit,      // It needs a sole range, and that has split. So it goes back to its session, to run as a transaction.
+    kConverted,  // Its keyspace has a successor. It goes back in the same way.
   };
   Kind kind = Kind::kRange;
   RangeId range = {};

@@ -104,7 +104,9 @@ InfoReport capture_info_report(CommandSink& sink, KeyspaceId keyspace) {
   const SessionHub& hub = sink.hub();
   const auto sections = std::make_shared<InfoSections>(collect_info_sections(sink, keyspace));
   if (hub.stats != nullptr) add_stats(*sections, *hub.stats);
-  if (hub.peers != nullptr) section_of(*sections, "keyspace") = keyspace_info_fields(hub.peers->count_keys_here());
+  if (hub.peers != nullptr)
+    section_of(*sections, "keyspace") =
+        keyspace_info_fields(hub.peers->count_keys_here(), *hub.keyspaces.database_zero);
   return [sections](Argv wanted, bool is_standalone) { return info_text(*sections, wanted, is_standalone, nullptr); };
 }
 
@@ -147,7 +149,15 @@ InfoSections collect_info_sections(CommandSink& sink, KeyspaceId keyspace) {
   return sections;
 }
 
-Fields keyspace_info_fields(const KeyCounts& counts) {
+// Only whole keyspaces are counted without a scan. So all keys of one that has a prefix rule count for database 0.
+Fields keyspace_info_fields(const KeyCounts& of_keyspaces, const DatabaseZero& database) {
+  KeyCounts counts;
+  for (const auto& [number, count] : of_keyspaces) {
+    KeyCount& sum = counts[std::ranges::contains(database.routes, number, &DatabaseZero::Route::number) ? 0 : number];
+    sum.keys += count.keys;
+    sum.expiring += count.expiring;
+    sum.with_expiring_fields += count.with_expiring_fields;
+  }
   Fields fields;
   for (const auto& [number, count] : counts) {
     fields.emplace_back(fmt::format("db{}", number),

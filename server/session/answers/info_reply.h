@@ -20,7 +20,8 @@ std::string info_text(InfoSections sections, Argv wanted, bool whole, const Comm
 // Returns the sections of the sink with the Redis version, and with the size limit of the keyspace.
 InfoSections collect_info_sections(CommandSink& sink, KeyspaceId keyspace);
 // Returns the lines of the section `keyspace`, as names and values.
-std::vector<std::pair<std::string, std::string>> keyspace_info_fields(const KeyCounts& counts);
+std::vector<std::pair<std::string, std::string>> keyspace_info_fields(const KeyCounts& counts,
+                                                                      const DatabaseZero& database);
 // Sets ServerFacts::capture_info in the hub of the sink.
 void offer_info_to_scripts(CommandSink& sink);
 

@@ -15,12 +15,13 @@ namespace {
 constexpr std::string_view kKeyspaceTitle = "# Keyspace\r\n";
 
 // `text` has the section of the keyspace, with the share of this node.
-std::string with_key_counts(std::string text, const KeyCounts& counts) {
+std::string with_key_counts(std::string text, const KeyCounts& counts, const DatabaseZero& database) {
   const size_t first = text.find(kKeyspaceTitle) + kKeyspaceTitle.size();
   size_t end = first;
   while (text.compare(end, 2, "db") == 0) end = text.find('\n', end) + 1;
   std::string lines;
-  for (const auto& [name, value] : keyspace_info_fields(counts)) lines += fmt::format("{}:{}\r\n", name, value);
+  for (const auto& [name, value] : keyspace_info_fields(counts, database))
+    lines += fmt::format("{}:{}\r\n", name, value);
   return text.replace(first, end - first, lines);
 }
 
@@ -30,11 +31,13 @@ void info(const ConnectionCall& call) {
                                sees_standalone(call.client, call.sink), call.stats);
   if (!text.contains(kKeyspaceTitle) || !call.sees_all_nodes()) return call.reply.verbatim(text);
   Peers& peers = *call.hub.peers;
-  if (call.late == nullptr) return call.reply.verbatim(with_key_counts(std::move(text), peers.count_keys_here()));
-  call.answer_later([&peers, text = std::move(text), proto = call.reply.proto()](ReplyDone done) {
-    peers.count_keys([text, proto, done = std::move(done)](const KeyCounts& counts) {
+  const std::shared_ptr<const DatabaseZero> database = call.hub.keyspaces.database_zero;
+  if (call.late == nullptr)
+    return call.reply.verbatim(with_key_counts(std::move(text), peers.count_keys_here(), *database));
+  call.answer_later([&peers, database, text = std::move(text), proto = call.reply.proto()](ReplyDone done) {
+    peers.count_keys([text, proto, database, done = std::move(done)](const KeyCounts& counts) {
       std::string reply;
-      RespWriter(reply, proto).verbatim(with_key_counts(text, counts));
+      RespWriter(reply, proto).verbatim(with_key_counts(text, counts, *database));
       done(reply);
     });
   });

@@ -54,6 +54,9 @@ struct ClientState {
   Login login;
   bool authenticated = false;
   bool of_node = false;  // The session does the node's own work. Its user is in no table, and it is never redirected.
+  // KEYS, SCAN, RANDOMKEY, DBSIZE and FLUSHDB cover the selected keyspace alone, without following its prefix rules.
+  // Restores and the admin API need that, because they deal with each keyspace by itself.
+  bool sees_one_keyspace = false;
   // If this is not 0, the session belongs to this import or restore, and its writes run only while their keyspace is
   // still assigned to it.
   uint64_t import = 0;

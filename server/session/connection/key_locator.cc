@@ -34,13 +34,14 @@ Argv hash_field_value_arguments(const CommandSpec& spec, Argv argv) {
 std::optional<KeyPlace> KeyLocator::common_place_of_keys(const CommandSpec& spec, Argv argv) const {
   std::optional<KeyPlace> place;
   std::string_view first;
-  bool one = true, one_keyspace = true;
+  bool one = true, one_keyspace = true, can_join = true;
   for_each_key(spec, argv, [&](std::string_view key) {
     if (!place) {
       place = of(first = key);
     } else if (!choices_.rules.empty() || !is_whole(place->keyspace)) {
       const KeyPlace next = of(key);
       one_keyspace = one_keyspace && next.keyspace == place->keyspace;
+      can_join = can_join && !consensus::is_convergent(next.keyspace);
       one = one && (is_ordered(place->keyspace) ? key == first : together(*place, next));
     }
   });
@@ -54,8 +55,19 @@ std::optional<KeyPlace> KeyLocator::common_place_of_keys(const CommandSpec& spec
       sets_global_index_field(spec, argv, place->keyspace))
     return KeyPlace(place->keyspace, kAcrossRanges);
   if (one) return place;
-  return one_keyspace && joins_ranges(place->keyspace) ? std::optional(KeyPlace(place->keyspace, kAcrossRanges))
-                                                       : std::nullopt;
+  if (!one_keyspace)
+    return can_join && joins_keyspaces(place->keyspace, {}) ? std::optional(kAcrossKeyspaces) : std::nullopt;
+  return joins_ranges(place->keyspace) ? std::optional(KeyPlace(place->keyspace, kAcrossRanges)) : std::nullopt;
+}
+
+bool KeyLocator::is_in_database_zero() const {
+  return is_default(client_.selected.keyspace) && client_.selected.database == 0 &&
+         !client_.transaction.uses_other_databases() && sink_.level() >= kDatabaseZeroLevel;
+}
+
+bool KeyLocator::joins_keyspaces(KeyspaceId one, KeyspaceId other) const {
+  return follows_prefix_rules() && sink_.runs_across_ranges() && !consensus::is_convergent(one) &&
+         !consensus::is_convergent(other);
 }
 
 // Whether the command sets a field of a global index. The leader would most likely return it to be run as a transaction
@@ -107,20 +119,26 @@ bool KeyLocator::can_run_in_single_range(KeyspaceId keyspace) const {
          std::ranges::count(choices_.published, keyspace, &KeyspaceChoices::Published::keyspace) == 0;
 }
 
-// If a longer prefix rule sends some keys of a pattern elsewhere, the range refuses those keys.
+// A longer prefix rule may take some keys of a pattern. Without a transaction across keyspaces, the range refuses
+// those.
 bool KeyLocator::patterns_stay_in_keyspace(const CommandSpec& spec, Argv argv, KeyspaceId keyspace) const {
-  return std::ranges::all_of(sort_pattern_prefixes(spec, argv),
-                             [&](std::string_view head) { return of(head).keyspace == keyspace; });
+  return std::ranges::all_of(sort_pattern_prefixes(spec, argv), [&](std::string_view head) {
+    return of(head).keyspace == keyspace &&
+           !(joins_keyspaces(keyspace, {}) && choices_.database_zero->keyspaces_of_prefix(head).size() > 1);
+  });
 }
 
 std::string_view KeyLocator::apart_error(const CommandSpec& spec, Argv argv) const {
   std::optional<KeyPlace> place = client_.transaction.place();
-  bool by_slot = true;
+  bool by_slot = true, one_keyspace = true, lacks_leader = place && consensus::is_convergent(place->keyspace);
   for_each_key(spec, argv, [&](std::string_view key) {
     if (!place) place = of(key);
+    one_keyspace = one_keyspace && of(key).keyspace == place->keyspace;
+    lacks_leader = lacks_leader || consensus::is_convergent(of(key).keyspace);
     by_slot = by_slot && of(key).keyspace == place->keyspace && !is_ordered(place->keyspace);
   });
   by_slot = by_slot && (!place || patterns_stay_in_keyspace(spec, argv, place->keyspace));
+  if (lacks_leader && !one_keyspace && follows_prefix_rules()) return kKeysWithoutLeader;
   if (place && joins_ranges(place->keyspace)) return kSeveralKeyspaces;
   return by_slot ? kSeveralSlots : kKeysApart;
 }

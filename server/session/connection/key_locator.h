@@ -24,7 +24,7 @@ class KeyLocator {
     known_slot_ = slot;
   }
   // Returns the common keyspace and slot of a command's keys, or nothing if they cannot be used together. The slot is
-  // kAcrossRanges if the command needs a transaction across ranges.
+  // kAcrossRanges if the command needs a transaction across ranges. Keys of several keyspaces have kAcrossKeyspaces.
   std::optional<KeyPlace> of_keys(const CommandSpec& spec, Argv argv) const {
     const bool one_key =
         spec.first_key == 1 && spec.last_key == 1 && spec.movable_keys.kind == MovableKeys::Kind::kNone;
@@ -42,6 +42,14 @@ class KeyLocator {
   KeyspaceId keyspace_of_bounds(std::string_view start, std::string_view end) const;
   // Whether keys of several ranges of this keyspace can be used together, in a transaction across ranges.
   bool joins_ranges(KeyspaceId keyspace) const;
+  // Whether the command or transaction uses only database 0, and prefix rules send keys of that database elsewhere, or
+  // are about to.
+  bool follows_prefix_rules() const {
+    return (!choices_.database_zero->routes.empty() || choices_.moving) && is_in_database_zero();
+  }
+  // Whether a transaction can use keys of both keyspaces, which the prefix rules have chosen.
+  bool joins_keyspaces(KeyspaceId one, KeyspaceId other) const;
+  bool runs_across_ranges() const { return sink_.runs_across_ranges(); }
   // Whether the keyspace has only one range, whose leader can run what would otherwise be a transaction across ranges
   // (docs/design/transactions.md#single-range-keyspaces).
   bool can_run_in_single_range(KeyspaceId keyspace) const;
@@ -55,6 +63,7 @@ class KeyLocator {
   }
 
  private:
+  bool is_in_database_zero() const;
   std::optional<KeyPlace> common_place_of_keys(const CommandSpec& spec, Argv argv) const;
   bool may_create_unique_indexed_key(const CommandSpec& spec, Argv argv, KeyPlace place) const;
   bool sets_global_index_field(const CommandSpec& spec, Argv argv, KeyspaceId keyspace) const;

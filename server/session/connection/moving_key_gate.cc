@@ -82,7 +82,7 @@ void MovingKeyGate::watch_again(const Transaction& before) {
   for (const auto& [watched, mark] : before.watched()) {
     const auto& [key, database] = watched;
     const KeyspaceId keyspace = choices_.keyspace_of({0, choices_.successor_of(place->keyspace), database}, key);
-    if (keyspace == place->keyspace) continue;
+    if (keyspace == place->keyspace || *place == kAcrossKeyspaces) continue;
     transaction.watch(key, database, mark);
     return transaction.use_place({keyspace, sharding::key_slot(key)}, key);
   }

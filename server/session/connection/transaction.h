@@ -45,7 +45,12 @@ class Transaction {
   const std::string& key() const { return key_; }  // in an ordered keyspace
   // By the last SELECT among its commands.
   const std::optional<Selection>& selected() const { return selected_; }
-  void select(const Selection& selection) { selected_ = selection; }
+  void select(const Selection& selection) {
+    selected_ = selection;
+    uses_other_databases_ = uses_other_databases_ || selection.number != 0;
+  }
+  // Whether one of its commands selects another database than 0, or flushes or swaps databases.
+  bool uses_other_databases() const { return uses_other_databases_; }
 
   // Takes what it has collected and `more_bytes` from the budget, until it ends. False: the budget has no room.
   bool reserve(MemoryBudget& budget, size_t more_bytes) {
@@ -72,13 +77,14 @@ class Transaction {
     memory_.reset();
   }
   void use_place(KeyPlace place, std::string_view key) {
-    if (place_ && place.slot != kAcrossRanges) return;
+    if (place_ && (place.slot != kAcrossRanges || *place_ == kAcrossKeyspaces)) return;
     place_ = place;
     key_ = is_ordered(place.keyspace) ? key : "";
   }
   void queue(const CommandSpec& spec, const SubcommandSpec* subcommand, Argv argv, bool of_databases, Selection in,
              bool as_script = false) {
     commands_.push_back({&spec, subcommand, {}, of_databases, in, as_script});
+    uses_other_databases_ = uses_other_databases_ || (of_databases && spec.session != SessionCommand::kSelect);
     append_words(commands_.back().words, argv);
     bytes_ += commands_.back().words.size() + sizeof(QueuedCommand);
   }
@@ -90,6 +96,7 @@ class Transaction {
  private:
   bool open_ = false;
   bool failed_ = false;
+  bool uses_other_databases_ = false;
   size_t bytes_ = 0;
   std::optional<KeyPlace> place_;
   std::vector<QueuedCommand> commands_;

@@ -28,10 +28,16 @@ class ConnectionContext final : public acl::AccessContext {
     return found != keyspaces_.by_number.end() ? found->first : is_default(holder) ? 0 : UINT32_MAX;
   }
 
+  bool is_also_in_database_zero(std::string_view key) const override {
+    const DatabaseZero::Route* route = selection_.number == 0 ? keyspaces_.database_zero->route_of(key) : nullptr;
+    return route != nullptr && route->is_confirmed;
+  }
+
   std::vector<uint32_t> databases_of_rules() const override {
     std::vector<uint32_t> numbers;
     for (const KeyspaceChoices::Rule& rule : keyspaces_.rules) {
-      if (!consensus::is_convergent(rule.to)) numbers.push_back(database_of(rule.prefix));
+      if (!consensus::is_convergent(rule.to) && !is_also_in_database_zero(rule.prefix))
+        numbers.push_back(database_of(rule.prefix));
     }
     return numbers;
   }
