@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "server/cluster/wire/requests.h"
+#include "server/coordination/clients/prefix_search.h"
 
 namespace cairn::sim {
 
@@ -80,17 +81,21 @@ void KeyMoveOrders::process_ends(SimMachine& machine) {
     ++counts_[fmt::format("(process ends in stage {} of a key move)", std::to_underlying(move->stage))];
 }
 
-void KeyMoveOrders::look_for_old_keys(SimClient& client) {
+// A client would see the keys behind the rules too, so the node itself searches.
+void KeyMoveOrders::look_for_old_keys() {
   const auto running = std::ranges::find_if(machines_, [](const auto& machine) { return machine->running(); });
   if (running == machines_.end()) return;
-  for (const auto& [id, record] : (*running)->node()->directory().keyspaces()) {
-    for (const server::PrefixRule& rule : record.rules) {
-      client.ask({"KEYS", rule.prefix + "*"}, [this](std::string_view reply) {
-        if (reply != "*0\r\n")
-          problems_.push_back(fmt::format("default still has keys that have moved: {:.100}", reply));
-      });
+  SimMachine& machine = **running;
+  const auto note = [this](const Result<std::optional<std::string>>& found) {
+    if (!found) return problems_.push_back("the search for old keys has failed: " + found.error().message);
+    if (*found) problems_.push_back(fmt::format("default still has keys that have moved: {:.100}", **found));
+  };
+  machine.run_on_loop([&machine, note] {
+    for (const auto& [id, record] : machine.node()->directory().keyspaces()) {
+      for (const server::PrefixRule& rule : record.rules)
+        server::find_key_with_prefix(machine.node()->data_plane().router(), {}, rule.prefix, note);
     }
-  }
+  });
 }
 
 }  // namespace cairn::sim

@@ -16,14 +16,14 @@ class KeyMoveOrders {
   KeyMoveOrders(World& world, std::vector<std::unique_ptr<SimMachine>>& machines)
       : world_(world), machines_(machines) {}
 
-  // Each prefix covers all keys that one of the clients' commands may use together. Without any, it only converts.
+  // Without prefixes, it only converts.
   void start(std::vector<std::string> prefixes);
   void stop() { is_stopped_ = true; }
   // Notes the stages and results that the machine has learned. Call it after each turn.
   void observe(SimMachine& machine);
   void process_ends(SimMachine& machine);
   // Checks after the healing that `default` has none of the keys that have left it.
-  void look_for_old_keys(SimClient& client);
+  void look_for_old_keys();
 
   const std::vector<std::string>& problems() const { return problems_; }
   const std::map<std::string, uint64_t>& counts() const { return counts_; }

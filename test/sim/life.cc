@@ -152,6 +152,7 @@ class Life {
       workload_.keyspace = ProtocolChoice::kNumber;
       o.ranges = 1;
       o.whole = false;
+      if (application_ == "transactions") choose_spread_over_keyspaces(o);
       if (options_.mode == "series") o.replica.block_samples_min = static_cast<uint32_t>(r.between(2, 40));
       if (options_.mode == "cuts") o.export_page_bytes = r.between(100, 4000);
       if (options_.mode == "feed" && aim.choose("small-queues", r.chance(0.2)))
@@ -200,6 +201,16 @@ class Life {
     for (uint64_t i = 1; i <= clients; ++i) {
       clients_.push_back(std::make_unique<SimClient>(world_, i, machines_, workload_, history_));
     }
+  }
+
+  void choose_spread_over_keyspaces(server::NodeOptions& options) {
+    SeededRandom random = world_.generator("prefix rules");
+    const bool can_spread = choice_->keyspace.sharding == server::Sharding::kHash && !choice_->tagged;
+    if (!options_.aim.choose("across-keyspaces", random.chance(0.5)) || !can_spread) return;
+    choice_->spread_over_keyspaces(random);
+    workload_.keyspace = 0;
+    options.whole = random.chance(0.2);
+    if (!options.whole) options.ranges = static_cast<uint32_t>(random.between(1, 3));
   }
 
   // With small pages and little memory for changes, every stage takes several steps, and some copies begin again.
@@ -293,19 +304,24 @@ class Life {
   }
 
   bool create_keyspace() {
-    if (!choice_) return true;
+    const auto create = [this](const server::KeyspaceRecord& record) { return create_keyspace(record); };
+    return !choice_ || (create(choice_->keyspace) && std::ranges::all_of(choice_->neighbours, create));
+  }
+
+  bool create_keyspace(const server::KeyspaceRecord& record) {
     const auto serves = [&](const auto& machine) {
       server::Node& node = *machine->node();
-      return node.directory().keyspace_named(choice_->keyspace.name) && node.cluster_ready(nullptr);
+      const std::optional<KeyspaceId> id = node.directory().keyspace_named(record.name);
+      return id && std::ranges::all_of(node.directory().keyspace(*id).rules, &server::PrefixRule::active) &&
+             node.cluster_ready(nullptr);
     };
     for (const Instant limit = world_.now() + kStartLimit; world_.now() < limit;) {
-      machines_.front()->run_on_loop([this] {
+      machines_.front()->run_on_loop([this, record] {
         server::Node& node = *machines_.front()->node();
         const auto zoned = [](const auto& member) { return !member.second.zone.empty(); };
         if (choice_->sites != 0 && !std::ranges::all_of(node.directory().nodes(), zoned)) return;
-        node.admin().submit_operator_request(
-            {.kind = server::Request::Kind::kCreateKeyspace, .text = choice_->keyspace.encode()}, false,
-            [](const std::string&) {});
+        node.admin().submit_operator_request({.kind = server::Request::Kind::kCreateKeyspace, .text = record.encode()},
+                                             false, [](const std::string&) {});
       });
       if (run_until(world_.now() + 200 * kMillisecond, [&] { return std::ranges::all_of(machines_, serves); }))
         return true;
@@ -380,7 +396,10 @@ class Life {
       operator_.keep_members();
       address_changes_.start();
     }
-    if (with_key_moves() && choice_) key_moves_.start({});
+    // These prefixes tear the keys of transactions apart.
+    if (with_key_moves() && choice_)
+      key_moves_.start(choice_->spans_keyspaces() ? std::vector<std::string>{"0", "1", "2.", "a:0", "b:1"}
+                                                  : std::vector<std::string>());
     if (with_key_moves() && !choice_) key_moves_.start({"r", "r1", "c", "h", "e", "{t", "{w", "{q}", "{z}"});
     const size_t style = options_.aim.choose(dimensions::kOperator, world_.setup.chance(0.85) ? 1 : 0);
     operator_.start(static_cast<Operator::Style>(style), !choice_ || choice_->loses_disks);
@@ -490,7 +509,7 @@ class Life {
       collections_.prepare_reading(*clients_.back());
       run_until(world_.now() + 10 * kSecond, [&] { return collections_.prepared(); });
       scripts_.read_back(*clients_.back());
-      if (with_key_moves()) key_moves_.look_for_old_keys(*clients_.back());
+      if (with_key_moves()) key_moves_.look_for_old_keys();
       collections_.read_back(*clients_.back());
     }
     run_until(world_.now() + 20 * kSecond, idle);

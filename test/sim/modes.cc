@@ -44,6 +44,7 @@ std::vector<Aim::Dimension> dimensions_with_nemesis(std::string_view mode) {
     all.push_back({"durability", {server::kDurabilityNames.begin(), server::kDurabilityNames.end()}});
   if (is_one_of(mode, {"quorum", "sites"})) all.push_back(yes_or_no("ring"));
   if (mode == "moves") all.insert(all.end(), {dimensions::kMovedKeys, yes_or_no("small-change-logs")});
+  if (mode == "transactions" || mode == "moves") all.push_back(yes_or_no("across-keyspaces"));
   if (mode == "quorum") all.push_back(dimensions::kQuorums);
   if (mode == "feed") all.insert(all.end(), {dimensions::kFeedEnding, yes_or_no("small-queues")});
   return all;

@@ -114,6 +114,7 @@ inline std::vector<std::string_view> plants() {
           "follower-ignores-intent",
           "decision-dropped-early",
           "across-skips-watch",
+          "intent-asks-own-keyspace",
           "forwarded-transaction-unfenced",
           "intent-drops-receipts",
           "split-batch-loses-its-place",

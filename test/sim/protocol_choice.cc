@@ -69,6 +69,22 @@ void draw_transactions(ProtocolChoice& choice, bool together, Random& random) {
 }
 }  // namespace
 
+void ProtocolChoice::spread_over_keyspaces(Random& random) {
+  using server::Sharding;
+  constexpr std::array kShardings{Sharding::kHash, Sharding::kWhole, Sharding::kRange, Sharding::kCompound};
+  keyspace.rules = {{std::string(kPrefixes[1])}};
+  for (uint32_t index = 2; index < kPrefixes.size(); ++index) {
+    server::KeyspaceRecord& record = neighbours.emplace_back();
+    record.name = "neighbour" + std::to_string(index);
+    record.number = kNumber + index;
+    record.sharding = kShardings.at(random.below(kShardings.size()));
+    const bool has_slots = record.sharding == Sharding::kHash || record.sharding == Sharding::kCompound;
+    record.ranges = has_slots ? static_cast<uint32_t>(random.between(1, 2)) : 1;
+    record.replication.protocol = static_cast<Protocol>(random.below(3));
+    record.rules = {{std::string(kPrefixes.at(index))}};
+  }
+}
+
 std::optional<ProtocolChoice> ProtocolChoice::draw(const std::string& mode, uint64_t nodes, Random& random,
                                                    const Aim& aim) {
   ProtocolChoice choice;

@@ -3,8 +3,10 @@
 // must keep.
 #pragma once
 
+#include <array>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "base/random.h"
@@ -26,6 +28,14 @@ struct ProtocolChoice {
   bool quorums_meet = false;  // a read sees every write that was acknowledged before it
   bool is_converted = false;  // again and again, so a node that misses a pause may answer TRYAGAIN
   bool tagged = false;        // the keys of one request share a tag
+  // If there are any, the clients work in database 0, and their keys lie in `default`, `keyspace` and these keyspaces.
+  std::vector<server::KeyspaceRecord> neighbours = {};
+
+  bool spans_keyspaces() const { return !neighbours.empty(); }
+  // Gives `keyspace` a prefix rule, and draws neighbours with all shardings and protocols. One of their rules is
+  // nested.
+  void spread_over_keyspaces(Random& random);
+  static constexpr auto kPrefixes = std::to_array<std::string_view>({"", "a:", "b:", "b:c:"});
 
   static std::optional<ProtocolChoice> draw(const std::string& mode, uint64_t nodes, Random& random, const Aim& aim);
 };

@@ -101,12 +101,13 @@ def every_route(workspace):
                      {**basic("reader"), "Content-Type": "application/x-protobuf"})
         expect(answer.status == status, "remote write with %s: %d" % (rules, answer.status))
     call(node, ROOT_LOGIN, "POST", "/v1/keyspaces", {"name": "ruled", "prefixes": ["prom:f", "log:"]})
-    set_user(node, "reader", rules="db=0 ~* +@all")
-    for method, path, operation in operations:
-        if operation["operationId"] in OF_DATA[4:]:  # run_key_browser.py has the same for its routes.
-            target, body, kind = example_of(document, path, operation)
-            answer = ask(node.admin, method.upper(), target.replace("temperature", "log:a"), body, {**basic("reader"), "Content-Type": kind})
-            expect(answer.status == 403, "%s goes around a prefix rule: %d" % (path, answer.status))
+    for database, statuses in (0, (200, 204, 404)), (15, (403,)):
+        set_user(node, "reader", rules="db=%d ~* +@all" % database)
+        for method, path, operation in operations:
+            if operation["operationId"] in OF_DATA[4:]:  # run_key_browser.py has the same for its routes.
+                target, body, kind = example_of(document, path, operation)
+                answer = ask(node.admin, method.upper(), target.replace("temperature", "log:a"), body, {**basic("reader"), "Content-Type": kind})
+                expect(answer.status in statuses, "%s behind a prefix rule, with db=%d: %d" % (path, database, answer.status))
     set_user(node, "reader", rules="~a +@all")
     lines = ["ACL WHOAMI", "GET a", "GET b", "ACL SETUSER admin >mine", "RESET", "GET b"]
     texts = [reply["text"] for reply in call(node, basic("reader"), "POST", "/v1/commands", {"commands": lines}).json()["replies"]]

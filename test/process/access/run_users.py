@@ -132,10 +132,13 @@ def databases(cluster, admin):
     wait_for(lambda: admin("SET", "log:1", "x") == b"OK" and call(cluster.nodes[0], "GET", "/v1/keyspaces/tenant")[1]["prefixes"], "the prefix rule")
     set_user(admin, "u reset on >%s +@all ~* &* db=1 db=0,2" % SECRET)
     get = "return redis.call('GET',KEYS[1])"
+    answers(login(cluster.nodes[1], "u"), ("GET log:1", b"x"), ("MGET absent log:1", [None, b"x"]), (("EVAL", get, 1, "log:1"), b"x"),
+            (("EVAL", "return redis.call('GET','log:1')", 0), b"x"), ("SELECT 1", "NOPERM"), ("SELECT 20", "NOPERM"), ("MOVE k 1", "NOPERM"),
+            ("COPY k l DB 1", "NOPERM"), ("SWAPDB 0 1", "NOPERM"), ("FLUSHALL", "NOPERM"), ("TS.MGET FILTER a=b", []),
+            ("SELECT 2", b"OK"), ("DBSIZE", 0), ("TS.MGET FILTER a=b", []))
+    set_user(admin, "u db=2")
     answers(login(cluster.nodes[1], "u"), ("GET log:1", "NOPERM"), ("MGET k log:1", "NOPERM"), (("EVAL", get, 1, "log:1"), "NOPERM"),
-            (("EVAL", "return redis.call('GET','log:1')", 0), "ERR"), ("SELECT 1", "NOPERM"), ("SELECT 20", "NOPERM"), ("MOVE k 1", "NOPERM"),
-            ("COPY k l DB 1", "NOPERM"), ("SWAPDB 0 1", "NOPERM"), ("FLUSHALL", "NOPERM"), ("TS.MGET FILTER a=b", "NOPERM"),
-            ("TS.MRANGE - + FILTER a=b", "NOPERM"), ("SELECT 2", b"OK"), ("DBSIZE", 0), ("TS.MGET FILTER a=b", []))
+            (("EVAL", "return redis.call('GET','log:1')", 0), "ERR"), ("TS.MGET FILTER a=b", "NOPERM"), ("TS.MRANGE - + FILTER a=b", "NOPERM"))
     set_user(admin, "u db=0,20")
     answers(login(cluster.nodes[1], "u"), ("TS.MGET FILTER a=b", []))
     set_user(admin, "u db=20")

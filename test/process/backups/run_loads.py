@@ -156,7 +156,8 @@ def buckets_and_feeds(workspace):
     place = old.call("XREVRANGE", "feed:main", "+", "-", "COUNT", 1)[0][0]
     new = Place(workspace, "new", "main=" + store)
     new.run("backup restore", says="is restored")
-    expect_equal(old.contents(0), new.contents(0), "the series")
+    saved, restored = ({key: value for key, value in site.contents(0).items() if key != b"feed:main"} for site in (old, new))
+    expect_equal(saved, restored, "the series")
     new.send([("TS.ADD", "{m}:few", 48 * HOUR, 1), ("TS.ADD", "{m}:many", 48 * HOUR, 1), ("SET", "user:2", "bob")])
     sums = [new.call("TS.GET", name)[1] for name in ("{m}:few:sum", "{m}:many:sum")]
     expect(sums == [b"20", b"20000"], "the sums: %s" % sums)
@@ -211,7 +212,7 @@ def interrupted_imports(workspace):
     with stopped_import(site, file, "--existing=replace"):
         pass
     cairnd("import", to(site.asked), file, "--existing=replace", says="imported 3059 keys")
-    expect(site.call("DBSIZE") == 3010 and site.call("LLEN", "list1") == 11500, "the second run")
+    expect(site.call("DBSIZE") == 3060 and site.call("LLEN", "list1") == 11500, "the second run")
 
 
 def a_large_key_comes_back(workspace):

@@ -14,6 +14,7 @@ from harness import s3_mock
 from harness.admin_api import ask, check_against
 from harness.backup_place import SECRET, Place, Writer, credentials, expect_equal, strings
 from harness.cluster import expect, wait_for
+from harness.operations import stored_keys
 from harness.recipes import RECIPES
 from harness.resp import Error, encode
 from harness.runner import Runner
@@ -86,7 +87,7 @@ def flushall_is_undone(workspace):
     replaced = site.get("backups")[0]
     expect(replaced["before"] == "a restore of " + saved["id"], "the backup of what was replaced: %s" % replaced)
     site.run("backup restore %s --keyspace default --replace --yes" % replaced["id"])
-    expect_equal(since, site.contents(0), "the undoing is undone")
+    expect_equal({**since, **before[orders]}, site.contents(0), "the undoing is undone")
     expect_equal(before[carts], site.contents(carts), "another keyspace")
 
 
@@ -227,7 +228,8 @@ def a_deletion_is_undone_beside_clients(workspace):
 
     def expect_undone(other):
         expect(site.call("KEYS", "*", database=2) == [b"cart:1"] and site.call("GET", "cart:1") == b"tea", "the keys and the rule")
-        expect(site.call("KEYS", "*") == [b"other"] and site.call("GET", "other") == other, "the keys of default")
+        expect(sorted(site.call("KEYS", "*")) == [b"cart:1", b"other"] and stored_keys(site.asked) == 1 and site.call("GET", "other") == other,
+               "the keys of default")
         expect(site.number("carts") == 2 and "db2" not in str(site.get("keyspaces")), "the keyspaces")
     site.run("keyspace delete carts --yes")
     site.call("BLPOP", "jobs", 0.001, database=2)
@@ -275,7 +277,7 @@ def a_later_rule_blocks_only_its_own_keys(workspace):
     site.send([("SET", "log:2", 2)])
     for choice in "", "--replace --yes":
         said = site.run("backup restore %s %s" % (with_logs, choice), 1, "a later rule")
-        expect("log:1" in said and "Nothing was written" in said and site.call("DBSIZE") == 0, said)
+        expect("log:1" in said and "Nothing was written" in said and stored_keys(site.asked) == 0, said)
     for choice in "", "--replace --yes":
         site.run("backup restore %s %s" % (without_logs, choice))
         expect(site.call("GET", "user:1") == b"ada" and site.call("GET", "log:2") == b"2", "the keys after a restore " + choice)
@@ -420,7 +422,7 @@ def the_page_on_repairing_is_right(workspace):
     for line in RECIPES["troubleshooting: I have deleted data"]:
         line = line.removeprefix("cairnd ").replace("20261230-140531-7", wanted)
         site.run(line + " --yes" * ("--replace" in line or "delete" in line))
-    expect(site.call("DBSIZE") == 100 and site.call("GET", "order:1") == b"1" and "earlier" not in str(site.get("keyspaces")), "the keys after the recipe")
+    expect(site.call("DBSIZE") == 101 and site.call("GET", "order:1") == b"1" and "earlier" not in str(site.get("keyspaces")), "the keys after the recipe")
 
 
 def a_schedule_keeps_the_last_good_backup(workspace):
@@ -465,10 +467,10 @@ def flushes_under_load_and_kills(workspace):
     """A node dies while a flush waits, and another while the restore works. Every fourth time the first stays dead throughout."""
     store, chance = HeldStore(workspace, 3, {"cluster.ranges": 4}), random.Random(1)
     site = store.site
-    site.run("keyspace create load --prefix turn: --ranges 2")
+    site.run("keyspace create load --ranges 2")
     site.send([*strings(300), *every_type("", 5)])
     site.run("backup schedule --before-flush --keep-last 1")
-    writer = Writer(site.nodes)
+    writer = Writer(site.nodes, site.number("load"))
     writer.start()
 
     def kill(leader):

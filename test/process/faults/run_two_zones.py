@@ -8,7 +8,7 @@ import signal
 from harness.cluster import Cluster, expect, metrics, slot_of, wait_for
 from harness.command_line import cairnd_at
 from harness.health import said
-from harness.operations import call, compact_all, create_keyspace, get, id_of, join, order, wait_whole
+from harness.operations import call, compact_all, create_keyspace, get, id_of, join, order, stored_keys, wait_whole
 from harness.paced_load import PacedLoad
 from harness.recipes import RECIPES
 from harness.runner import Runner
@@ -289,8 +289,7 @@ def key_move_waits_for_standby(workspace):
     follow_manual(west[0], "Promote the standby")
     increment(west[1], 3)
     wait_for(lambda: "'done'" in job(west[0]), "the end of the job", pause=0.1)
-    with west[0].client_connection() as client:
-        expect(client("DBSIZE") == 0, "old rows of the moved keys are back")
+    expect(stored_keys(west[0]) == 0, "old rows of the moved keys are back")
 
 
 if __name__ == "__main__":

@@ -85,14 +85,15 @@ class Writer(threading.Thread):
     """It writes n to each key in turn, each after the reply for the one before."""
     KEYS = ["turn:%d" % i for i in range(8)]
 
-    def __init__(self, nodes):
+    def __init__(self, nodes, database=0):
         super().__init__(daemon=True)
-        self.nodes, self.answered, self.stopped = nodes, 0, False
+        self.nodes, self.database, self.answered, self.stopped = nodes, database, 0, False
 
     def run(self):
         for node in itertools.cycle(self.nodes):
             with contextlib.suppress(OSError, EOFError), node.client_connection(60) as client:
-                while not self.stopped:
+                is_selected = self.database == 0 or client("SELECT", self.database) == b"OK"
+                while is_selected and not self.stopped:
                     key, value = self.KEYS[self.answered % len(self.KEYS)], self.answered // len(self.KEYS)
                     # A repetition may arrive late, and must not take a later value back.
                     self.answered += not isinstance(client("ZADD", key, "GT", value, "n"), Error)

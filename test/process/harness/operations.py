@@ -48,6 +48,13 @@ def create_keyspace(cluster: Cluster | Network, **body: Any) -> Any:
     return keyspace
 
 
+def stored_keys(node: Node, keyspace: str = "default") -> int:
+    """How many keys the keyspace itself holds. DBSIZE in database 0 also counts those behind its prefix rules."""
+    status, answer, _ = call(node, "POST", "/v1/keys/count", {"keyspace": keyspace})
+    expect(status == 200 and answer["next"] is None, "the count of %s: %s" % (keyspace, answer))
+    return int(answer["keys"])
+
+
 def compact_all(node: Node, limit: float = 120) -> None:
     """Asks for the compaction of all ranges at once, where `cairnd storage compact` takes one after another."""
     status, text = http_request(node.admin, "POST", "/v1/storage/compact", limit)

@@ -306,7 +306,7 @@ def copy(workspace, rounds):
 
     def is_equal():
         with door.client_connection() as client:
-            keys = client("KEYS", "*")
+            keys = [key for key in client("KEYS", "*") if key != STREAM.encode()]
             return dict(zip(keys, client.pipeline([("DUMP", key) for key in keys]))) == copied(file)
     copier = start_copier()
     try:

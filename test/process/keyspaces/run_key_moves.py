@@ -14,7 +14,7 @@ from harness.backup_place import Place, expect_equal
 from harness.busy_client import BusyClient, advance_all, stop_all
 from harness.cluster import expect, wait_for
 from harness.job_queues import MODULES, PROGRAMS, install_modules
-from harness.operations import call, get, id_of, wait_whole
+from harness.operations import call, get, id_of, stored_keys, wait_whole
 from harness.resp import Error
 from harness.runner import Runner
 from harness.sample_data import every_type
@@ -124,10 +124,12 @@ def all_types(workspace):
     expect(len(cluster.get("keyspaces")) == 2, "a dry run has created a keyspace")
     cluster.run(line + " --yes", says=": %d keys" % len(before))
     expect_equal(before, contents(20), "after the move")
-    expect(cluster.call("KEYS", "*") == [b"b:stays"] and cluster.call("DBSIZE") == 1, "the source has kept keys")
+    expect(stored_keys(cluster.asked) == 1 and cluster.call("DBSIZE") == len(before) + 1, "the source has kept keys")
     expect(cluster.call("CAIRN.ONCE", "token", "INCR", "a:once") == 1, "the token was lost")
     expect(cluster.call("TS.QUERYINDEX", "room=7", database=20) == [b"a:series"], "the labels were lost")
-    expect(cluster.call("RENAME", "a:once", "b:once").startswith("CROSSSLOT"), "keys of two keyspaces are used together")
+    for key in before.keys() - {b"a:series"}:
+        cluster.send([("RENAME", key, "b:renamed"), ("RENAME", "b:renamed", key)])
+    expect_equal(before, contents(0), "after a RENAME into default and back")
     cluster.send([("DEL", "a:large:hash"), *(("HSET", "a:large:hash", "new%d" % i, i) for i in range(1000))])
     expect(len(cluster.call("HKEYS", "a:large:hash")) == 1000, "a new collection has the rows of an old one")
 
@@ -286,7 +288,7 @@ def kill_in_each_stage(workspace, keys):
             wait_whole(cluster, 120)
         rate = writer.rate()
     writer.check()
-    counts = [cluster.call("DBSIZE", database=cluster.number(name)) for name in ("default", "p", "pa", "pag", "page")]
+    counts = [stored_keys(cluster.asked, name) for name in ("default", "p", "pa", "pag", "page")]
     expect(counts == [0, 0, 0, 0, writer.count()], "the keyspaces have %s keys" % counts)
     print("  %d keys, %d writes a second, none lost" % (keys, rate), flush=True)
 

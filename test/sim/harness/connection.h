@@ -29,6 +29,8 @@ class Connection final : private Cluster::Observer {
   Reply ask(const Words& command) { return ask_all({command}).front(); }
   Reply require(const Words& command);  // an error is a violation
 
+  // From now on, KEYS and the like cover the selected keyspace alone, as they do for the node itself.
+  void limit_to_one_keyspace() { session_->limit_to_one_keyspace(); }
   SimMachine& machine() const { return machine_; }
   bool broken() const { return session_ == nullptr; }
   bool has_reply() const { return !replies_.empty() || broken(); }

@@ -6,6 +6,11 @@
 namespace cairn::sim::transactions {
 namespace {
 constexpr uint64_t kAmbushRanges = 5;  // splits get rarer on the way to it
+
+bool is_of_workload(const ProtocolChoice& choice, const sharding::RangeDescriptor& range) {
+  if (!choice.spans_keyspaces()) return range.keyspace == choice.keyspace.name;
+  return range.id != server::kSystemRange && range.keyspace_id != kCursorKeyspace;
+}
 }  // namespace
 
 void Ambush::lay() {
@@ -39,7 +44,7 @@ void Ambush::gather_leaders() {
     server::Node& node = *machine->node();
     std::vector<RangeId> led_elsewhere;
     for (const auto& [id, replica] : node.replicas()) {
-      if (!stopped_ && !replica->leads() && replica->shape().keyspace == stage_.choice.keyspace.name)
+      if (!stopped_ && !replica->leads() && is_of_workload(stage_.choice, replica->shape()))
         led_elsewhere.push_back(id);
     }
     for (const RangeId range : led_elsewhere) {
@@ -58,7 +63,7 @@ void Ambush::ask_for_change(server::Node& node) {
   const server::Directory& directory = node.directory();
   std::vector<const sharding::RangeDescriptor*> ranges;
   for (const auto& [id, range] : directory.ranges()) {
-    if (range.keyspace == stage_.choice.keyspace.name) ranges.push_back(&range);
+    if (is_of_workload(stage_.choice, range)) ranges.push_back(&range);
   }
   if (ranges.empty() || directory.nodes().empty()) return;  // The node has not read all rows of group 0 yet.
   const sharding::RangeDescriptor& range = *ranges[random.below(ranges.size())];
@@ -67,7 +72,8 @@ void Ambush::ask_for_change(server::Node& node) {
   };
   server::Request request{.range = range.id};
   std::string name;
-  const bool reshapes = stage_.choice.keyspace.sharding != server::Sharding::kWhole;
+  const bool reshapes = stage_.choice.spans_keyspaces() ? !range.whole && !is_ordered(range.keyspace_id)
+                                                        : stage_.choice.keyspace.sharding != server::Sharding::kWhole;
   if (reshapes && random.below(kAmbushRanges) >= ranges.size() - 1) {
     name = "split";
     request.kind = Kind::kSplit;
@@ -108,8 +114,7 @@ SimMachine* Ambush::draw_leader() const {
   for (const auto& machine : stage_.machines) {
     if (!machine->running()) continue;
     for (const auto& [id, replica] : machine->node()->replicas()) {
-      if (replica->leads() && replica->shape().keyspace == stage_.choice.keyspace.name)
-        leaders.push_back(machine.get());
+      if (replica->leads() && is_of_workload(stage_.choice, replica->shape())) leaders.push_back(machine.get());
     }
   }
   return leaders.empty() ? nullptr : leaders[stage_.world.faults.below(leaders.size())];

@@ -12,6 +12,7 @@ std::string Keys::in_group(uint64_t group, std::string_view kind, uint64_t numbe
       tagged_ ? fmt::format("{{{}}}{}{}", group, kind, number) : fmt::format("{}.{}{}", group, kind, number);
   // Between the keys before which ranges split.
   if (ordered_) key = KeyspaceWorkload::ordered_key(hash64(key, 0) % KeyspaceWorkload::kOrderedKeys) + ":" + key;
+  if (spread_) key.insert(0, ProtocolChoice::kPrefixes.at(hash64(key, 1) % ProtocolChoice::kPrefixes.size()));
   named_.insert(key);
   return key;
 }

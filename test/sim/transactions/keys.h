@@ -14,7 +14,9 @@ namespace cairn::sim::transactions {
 class Keys {
  public:
   explicit Keys(const ProtocolChoice& choice)
-      : tagged_(choice.tagged), ordered_(choice.keyspace.sharding == server::Sharding::kRange) {}
+      : tagged_(choice.tagged),
+        ordered_(choice.keyspace.sharding == server::Sharding::kRange),
+        spread_(choice.spans_keyspaces()) {}
 
   // It contains `kind`. The keys of a group lie anywhere, unless the life has tags.
   std::string in_group(uint64_t group, std::string_view kind, uint64_t number);
@@ -25,7 +27,7 @@ class Keys {
   const std::set<std::string>& lasting() const { return lasting_; }  // they exist, and nobody deletes them
 
  private:
-  bool tagged_, ordered_;
+  bool tagged_, ordered_, spread_;
   std::set<std::string> named_, lasting_;
 };
 

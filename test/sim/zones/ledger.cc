@@ -138,7 +138,9 @@ size_t Ledger::check_survivors(SimMachine& machine, Instant safe_before) {
 }
 
 size_t Ledger::counters_in_own_keyspace(SimMachine& machine) {
-  return open_connection(machine)->require({"KEYS", "counter:*"}).items.size();
+  const auto connection = open_connection(machine);
+  connection->limit_to_one_keyspace();
+  return connection->require({"KEYS", "counter:*"}).items.size();
 }
 
 int64_t Ledger::bank_total(SimMachine& machine) {

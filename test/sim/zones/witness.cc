@@ -29,6 +29,7 @@ void Witness::step() {
 void Witness::check_survivors(SimMachine& machine, Instant safe_before, uint32_t holder) {
   Connection reader(cluster_, machine);
   std::set<std::string> held;
+  reader.limit_to_one_keyspace();
   if (!reader.ask({"SELECT", std::to_string(holder)}).error()) {
     for (const Reply& key : reader.require({"KEYS", prefix_ + "*"}).items) held.insert(key.text);
   }
