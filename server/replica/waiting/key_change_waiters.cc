@@ -2,6 +2,7 @@
 
 #include "server/call/transaction_steps.h"
 #include "server/commands/rows/row_class.h"
+#include "sharding/key_encoding.h"
 #include "sharding/token_keys.h"
 #include "storage/rows/write_batch.h"
 
