@@ -80,6 +80,12 @@ bool has_node_command(const Attempt& attempt) {
 }
 bool lacks_databases(const Attempt& attempt) { return !attempt.stage.has_databases(); }
 bool keeps_database(const Attempt& attempt) { return attempt.stage.stranger_has_rule() || attempt.stage.indexed(); }
+// The keys behind a prefix rule are deleted page by page, which no transaction can do.
+bool flushes_rule_atomically(const Attempt& attempt) {
+  const Stage& stage = attempt.stage;
+  const bool has_rule = stage.stranger_has_rule() || stage.by_rule() || attempt.trial.is(kMeanwhile, "prefix move");
+  return attempt.atomic && has_rule && any_command(attempt, &Command::flushes);
+}
 // Only the keyspace `default` has a slot map, and the shard channels lie there.
 bool is_redirected(const Attempt& attempt) {
   const Stage& stage = attempt.stage;
@@ -133,6 +139,7 @@ constexpr auto kRefusals = std::to_array<Refusal>({
     {"concerns all ranges", &has_whole_command},
     {"cannot list the selected keyspace", &has_keys_apart},
     {"cannot be part of a transaction", &has_node_command},
+    {"FLUSHDB cannot be part of a transaction while a prefix rule", &flushes_rule_atomically},
     {"DB index is out of range", &lacks_databases},
     {"cannot reach another keyspace", &lacks_databases},
     {"MOVED ", &is_redirected},

@@ -114,6 +114,7 @@ Allowance Trial::allowance() const {
   const bool stranger = choices_.is(kEnding, "foreign key");
   // On the plain node the first command in database 1 writes their map, whatever else it does.
   const bool maps_databases = choices_.is(kPlace, "database") && choices_.is(kRows, "none");
+  const bool lists_feed = had_feed_ && stage_.number() == 0;  // The stream lies behind a rule of database 0.
   std::optional<GiveUp> anything;
   if (stranger && flushes()) anything = GiveUp::kFlushOfStranger;
   if (stage_.convergent() && !quorums_meet && other_origin) anything = GiveUp::kWeakQuorums;
@@ -131,7 +132,7 @@ Allowance Trial::allowance() const {
       .stale_reads = level("ONE") && (!stage_.convergent() || stranger) &&
                      (!choices_.is(kMeanwhile, "nothing") || loads || stranger || stage_.ordered() ||
                       stage_.any_slots() || form_.unit == Form::Unit::kPipeline),
-      .other_keys = meanwhile_->has(Meanwhile::kAddsKeys) || stranger || stage_.convergent() ||
+      .other_keys = meanwhile_->has(Meanwhile::kAddsKeys) || stranger || lists_feed || stage_.convergent() ||
                     choices_.is(kDoor, "cluster client") || choices_.is(kDoor, "READONLY"),
       .lost_watch = other_origin || (maps_databases && choices_.is(kMeanwhile, "FLUSHDB")),
       .anything = anything,
