@@ -131,7 +131,7 @@ TEST_CASE_METHOD(RangeWithFeed, "feed: expiry and eviction keep the pace of the 
   const Words entries = news(0);
   const auto is_right = [&](const std::string& entry) { return entry.starts_with(expires ? "expired " : "evicted "); };
   CHECK(std::ranges::all_of(entries, is_right));
-  CHECK(run({"DBSIZE"}) == fmt::format(":{}\r\n", kKeys - entries.size()));
+  CHECK(run({"DBSIZE"}) == fmt::format(":{}\r\n", kKeys - entries.size() + 1));  // The stream counts too.
   CHECK(entries.size() > kKeys - 10);
 }
 
@@ -169,10 +169,8 @@ TEST_CASE("feed: a publisher that is silent holds writes only for a while", "[fe
 
 TEST_CASE_METHOD(RangeWithFeed, "feed: flushes and swaps write a gap", "[feed]") {
   Session& session = client(leader());
-  const std::vector<std::pair<Commands, std::string>> cases{{{{"FLUSHDB"}}, "gap flush"},
-                                                            {{{"SWAPDB", "1", "2"}}, "gap swap"},
-                                                            {{{"FLUSHDB"}}, "gap flush"},
-                                                            {{{"MULTI"}, {"FLUSHDB"}, {"EXEC"}}, "gap flush"}};
+  const std::vector<std::pair<Commands, std::string>> cases{
+      {{{"FLUSHDB"}}, "gap flush"}, {{{"SWAPDB", "1", "2"}}, "gap swap"}, {{{"FLUSHDB"}}, "gap flush"}};
   for (const auto& [commands, gap] : cases) {
     CAPTURE(commands);
     CHECK(last_reply(session, commands)[0] != '-');
@@ -180,6 +178,11 @@ TEST_CASE_METHOD(RangeWithFeed, "feed: flushes and swaps write a gap", "[feed]")
     run({"SET", "after", "v"});
     CHECK(news(200 * kMillisecond) == Words{gap, "set after"});
   }
+  // The rule of the stream keeps transactions from flushing database 0.
+  last_reply(session, {{"SELECT", "1"}, {"SET", "other", "v"}});
+  CHECK(news(200 * kMillisecond) == Words{"set other"});
+  CHECK(last_reply(session, {{"MULTI"}, {"FLUSHDB"}, {"EXEC"}}) == "*1\r\n+OK\r\n");
+  CHECK(news(200 * kMillisecond) == Words{"gap flush"});
 }
 
 TEST_CASE_METHOD(HashedRangeWithFeed, "feed: a queue keeps its events and its size through a flush and two splits",
