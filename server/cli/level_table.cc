@@ -40,6 +40,7 @@ constexpr auto kGatedFeatures = std::to_array<GatedFeature>({
      "[renumbered](../using/keyspaces.md#renumber-a-keyspace); exports put the keys of prefix rules into database 0; "
      "backups run while keys are copied"},
     {kOutgrownKeyspacesLevel, "a small keyspace merges when a transaction is too large for several ranges"},
+    {kDatabaseZeroLevel, "listings, FLUSHDB and transactions of database 0 cover the keys behind prefix rules"},
 });
 static_assert(std::ranges::is_sorted(kGatedFeatures, {}, &GatedFeature::level));
 static_assert(kGatedFeatures.back().level == kBuildLevel);
