@@ -106,7 +106,7 @@ TransactionEvaluator::TransactionEvaluator(std::vector<OwnedCommand> commands, F
       replies_(commands_.size()),
       refusals_(commands_.size()),
       script_calls_(commands_.size()),
-      streamed_(largest_copy_in_memory(effects_limit_per_range(), facts_.retention.cache)) {
+      streamed_(largest_copy_in_memory(effects_limit_per_range(), facts_.keyspaces.own().retention.cache)) {
   if (facts_.keyspaces.spans_database()) spanned = &facts_.keyspaces;
   if (catalog != nullptr &&
       (catalog->has_index_with_scope(search::Scope::kGlobal) || catalog->has_index_with_scope(search::Scope::kAsync)))
