@@ -253,7 +253,7 @@ const Intents* LogApplier::intents() {
     rows.emplace_back(key, value);
     return true;
   };
-  const bool has_none = replica_.range.value == 0 || replica_.shape.whole || replica_.convergent();
+  const bool has_none = replica_.range.value == 0 || replica_.convergent();
   if (has_none || replica_.tablet.scan(page, collect)) {
     intents.end_load(load, has_none ? PageRows() : rows);
     return &intents;
