@@ -62,6 +62,7 @@ struct KeyspaceChoices {
   std::map<KeyspaceId, std::string> imports;
   std::vector<KeyspaceId> with_feed;
   std::vector<Rule> rules;  // Sorted by prefix, so a longer prefix comes after the one that it refines.
+  std::vector<std::pair<KeyspaceId, std::string>> former_prefixes;  // See KeyspaceRecord::former_prefixes.
   bool known = true;        // False while a node that has started has not read its keyspaces yet.
   // What make_database_zero() has returned. It is never null, and commands keep it while they run.
   std::shared_ptr<const DatabaseZero> database_zero = std::make_shared<DatabaseZero>();
@@ -70,8 +71,15 @@ struct KeyspaceChoices {
     const auto found = successors.find(keyspace);
     return found != successors.end() ? found->second : keyspace;
   }
+  bool has_given_up(KeyspaceId keyspace, std::string_view key) const {
+    return !is_default(keyspace) && std::ranges::any_of(former_prefixes, [&](const auto& former) {
+      return former.first == keyspace && key.starts_with(former.second);
+    });
+  }
+  bool has_moved_prefixes() const { return !rules.empty() || !former_prefixes.empty(); }
   KeyspaceId keyspace_of(const Selection& selected, std::string_view key) const {
-    KeyspaceId keyspace = selected.keyspace;
+    // A command that the rules had sent to this keyspace finds its keys where database 0 has them now.
+    KeyspaceId keyspace = has_given_up(selected.keyspace, key) ? KeyspaceId() : selected.keyspace;
     for (const Rule& rule : rules) {
       if (rule.from == keyspace && selected.database == 0 && key.starts_with(rule.prefix)) keyspace = rule.to;
     }

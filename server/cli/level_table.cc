@@ -36,7 +36,7 @@ constexpr auto kGatedFeatures = std::to_array<GatedFeature>({
     {kWholeScansLevel, "[SCAN](../using/clients.md#scan) misses no key when slots move or a keyspace is converted"},
     {kExactExportsLevel, "exports for Redis 8.8 and Valkey 9"},
     {kRuleUpkeepLevel,
-     "prefix rules can be [confirmed](../using/keyspaces.md#confirm-old-prefix-rules) and removed, and keyspaces "
+     "prefix rules can be [confirmed](../using/keyspaces.md#confirm-old-prefix-rules) and moved back, and keyspaces "
      "[renumbered](../using/keyspaces.md#renumber-a-keyspace); exports put the keys of prefix rules into database 0; "
      "backups run while keys are copied"},
     {kOutgrownKeyspacesLevel, "a small keyspace merges when a transaction is too large for several ranges"},

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/codec.h"
+#include "server/commands/databases.h"
 #include "server/commands/key_size.h"
 
 namespace cairn::server {
@@ -40,6 +41,7 @@ EvalStatus evict_keys(EvalContext& ctx, Argv argv) {
   // several pieces.
   for (const std::string_view name : ctx.rows.import == 0 ? argv.subspan(2) : Argv()) {
     if (evicted.bytes >= request.bytes) break;
+    if (is_key_routed_to_other_keyspace(ctx, name)) continue;  // A key move deals with these rows.
     KeyAccess key(ctx, name);
     const KeyState state = key.peek();
     needs_rows = needs_rows || state == KeyState::kNeedsRows;

@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "server/commands/field_expiries.h"
+#include "server/commands/databases.h"
 #include "server/commands/key_access.h"
 #include "server/commands/key_size.h"
 #include "sharding/key_encoding.h"
@@ -60,6 +61,8 @@ EvalStatus expire_due(EvalContext& ctx, Argv argv) {
   bool needs_rows = false;
   const size_t fields_each = 1 + kFieldsExpiredAtOnce / (argv.size() - 1);  // a hash with more stays due
   for (const std::string_view user_key : argv.subspan(1)) {
+    // Only the keyspace that serves a key may expire it. The rows here are a copy, or are being copied.
+    if (is_key_routed_to_other_keyspace(ctx, user_key)) continue;
     needs_rows = KeyAccess(ctx, user_key).load_expiring(fields_each) == KeyState::kNeedsRows || needs_rows;
   }
   if (needs_rows) return EvalStatus::kNeedsRows;

@@ -237,12 +237,13 @@ void NodeAdmin::submit_operator_request(const Request& request, bool dry_run, st
   if (dry_run || !directory().is_loaded())
     return done(plan_result_to_resp_reply(plan_operator_request(request, planner_.build_planner_input())));
   // A repeated decommission reuses the job id of the cancelled one. So before the answer, all nodes must have dropped
-  // the old result.
-  const bool reuses_id =
-      request.kind == Request::Kind::kDecommission && job_history_.find(decommission_job_id(request.node));
+  // the old result. After a renumbering, no node may serve the keyspace under its old number.
+  const bool awaits_all_nodes =
+      request.kind == Request::Kind::kRenumberKeyspace ||
+      (request.kind == Request::Kind::kDecommission && job_history_.find(decommission_job_id(request.node)));
   data_plane_.system_rows().submit_to_system_leader(
-      request, [this, reuses_id, done = std::move(done)](std::string_view reply) {
-        if (!reuses_id || !reply.starts_with('+')) return done(std::string(reply));
+      request, [this, awaits_all_nodes, done = std::move(done)](std::string_view reply) {
+        if (!awaits_all_nodes || !reply.starts_with('+')) return done(std::string(reply));
         data_plane_.system_rows().await_visible_on_all_nodes(
             [done, granted = std::string(reply)](std::string_view) { done(granted); });
       });

@@ -324,7 +324,9 @@ bool BackgroundCommands::try_propose_effects(WaitingCommand& waiting) {
     runner_.begin_turn();
     std::string bytes = std::move(command.reply());
     RespWriter reply(bytes, call.proto);
-    const bool leaves = leaves_slot(bytes) && may_leave(*call.spec);
+    const bool follows_keys = must_follow_moved_keys(replica_, call, bytes);
+    if (follows_keys) write_leaving(bytes.erase());
+    const bool leaves = follows_keys || (leaves_slot(bytes) && may_leave(*call.spec));
     if (leaves) runner_.send_back(call, bytes, &waiting);
     if (runner_.ended()) return true;
     if (call.place.needs_all_keys) count_if_crossing(replica_.load, call, command.has_crossed_slots(), {});

@@ -153,6 +153,8 @@ class CommandRunner {
 // Counts the command if a split of its keyspace's only range would turn it into a transaction across ranges. The
 // planner of splits uses that count.
 void count_if_crossing(LoadSample& load, const CommandCall& call, bool crossed_slots, RowView::Effects written);
+// Whether the reply refuses a client's command because its keys have moved, and the command goes back to its node.
+bool must_follow_moved_keys(const ReplicaState& replica, const CommandCall& call, std::string_view reply);
 std::string read_error_reply(const Error& error);
 
 }  // namespace cairn::server

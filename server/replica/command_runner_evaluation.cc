@@ -49,18 +49,6 @@ uint64_t overdrawn_token_bytes(const ReplicaState& replica, const CommandCall& c
   return bytes;
 }
 
-// A client's command on keys that have just moved goes back to its node. That runs it as a transaction, which waits
-// until the node has learned where the keys are. A transaction knows only database 0, and blocked clients follow by
-// themselves.
-[[gnu::cold]] bool can_follow_moved_keys(const ReplicaState& replica, const CommandCall& call) {
-  const CommandSpec& spec = *call.spec;
-  const ReplyTarget& target = call.target;
-  const bool is_of_client = target.kind == ReplyTarget::Kind::kSession ||
-                            (target.kind == ReplyTarget::Kind::kPeer && (target.session() & kStreamOfCallback) == 0);
-  if (!is_of_client || replica.host.level() < kDatabaseZeroLevel || replica.self.convergent()) return false;
-  return can_run_as_transaction(spec) && !(is_internal(spec.name) && has_databases(replica.shape));
-}
-
 // Counts the command for the planner of splits and moves. A transaction across ranges is counted by its coordinator.
 inline void count_range_load(ReplicaState& replica, const CommandCall& call) {
   if (is_transaction_step(*call.spec) || (call.spec->flags & kUpkeep) != 0) return;
@@ -170,6 +158,7 @@ bool CommandRunner::read_at_once(const CommandCall& call, RespWriter& reply) {
   const Evaluation result = evaluator_.read(call, reply, batches_.turn_ms());
   // As in ProposalBatcher::settle_read(): the clock is asked after the rows.
   if (result.outcome == Evaluation::Outcome::kReplied && result.seen_batch <= batches_.done() &&
+      (replica_.shape.fenced.empty() || !is_error(std::string_view(reply.buffer()).substr(reply_start), kFenced)) &&
       replica_.may_read_by_lease(replica_.loop.now())) {
     replica_.metrics.evaluations.add_owned();
     replica_.metrics.reads_by_lease.add_owned();
@@ -241,6 +230,18 @@ void CommandRunner::note_effects(const CommandCall& call, std::string_view opera
   batches_.announce(call, operations, std::move(notices));
 }
 
+// The node runs it as a transaction, which waits until the node has learned where the keys are. A transaction knows
+// only database 0, and blocked clients follow by themselves.
+[[gnu::cold]] bool must_follow_moved_keys(const ReplicaState& replica, const CommandCall& call, std::string_view reply) {
+  const CommandSpec& spec = *call.spec;
+  const ReplyTarget& target = call.target;
+  const bool is_of_client = target.kind == ReplyTarget::Kind::kSession ||
+                            (target.kind == ReplyTarget::Kind::kPeer && (target.session() & kStreamOfCallback) == 0);
+  if (!is_error(reply, kFenced) || !is_of_client || replica.host.level() < kDatabaseZeroLevel) return false;
+  return !replica.self.convergent() && can_run_as_transaction(spec) &&
+         !(is_internal(spec.name) && has_databases(replica.shape));
+}
+
 // Lets the reply go, or has the command wait for what its evaluation needs.
 ReplyDelivery CommandRunner::conclude(const CommandCall& call, RespWriter& reply, size_t reply_start,
                                       const Evaluation& result, WaitingCommand* waiting) {
@@ -253,8 +254,7 @@ ReplyDelivery CommandRunner::conclude(const CommandCall& call, RespWriter& reply
       batches_.after(waits ? batches_.newest() : 0, [turn = std::move(evaluator_.memory().turn())] {});
     }
     if (!replica_.shape.fenced.empty() && result.effect_bytes == 0 &&
-        is_error(std::string_view(reply.buffer()).substr(reply_start), kFenced) &&
-        can_follow_moved_keys(replica_, call)) {
+        must_follow_moved_keys(replica_, call, std::string_view(reply.buffer()).substr(reply_start))) {
       reply.rollback(reply_start);
       write_leaving(reply.buffer());
       send_back(call, reply.buffer(), waiting);

@@ -220,6 +220,8 @@ bool LogApplier::skip_entry_and_fail_replica(const Error& error) {
 void LogApplier::load_descriptor_from_tablet() {
   auto state = sharding::decode_range_descriptor(descriptor_of_state(replica_.tablet.state()));
   if (!state) return;
+  // The expiry of fenced keys was skipped, and the tablet reports a key only once.
+  if (!std::ranges::includes(state->fenced, replica_.shape.fenced)) replica_.tablet.report_due_again();
   replica_.shape = std::move(*state);
   if (CAIRN_PLANTED("fence-ignored")) replica_.shape.fenced.clear();
   replica_.due_keys.adopt_stored_downtime();

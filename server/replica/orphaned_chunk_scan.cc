@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include "base/assert.h"
+#include "server/commands/key_move/moved_rows.h"
 #include "server/replica/command_runner.h"
 #include "server/replica/evaluation/data_entry.h"
 #include "storage/tablet/tablet.h"
@@ -53,6 +54,7 @@ void OrphanedChunkScan::read_page_and_delete_orphans() {
   reading_ = true;
   replica_.metrics.next_scan_page_at = replica_.loop.now() + kPauseBetweenScanPages;
   const storage::RowPage page = OrphanedChunkFinder::make_page_request(position_, end_);
+  fenced_.insert_range(replica_.shape.fenced);
   replica_.tablet.fetch({{}, {page}, nullptr}, life_.guard([this, page](const Result<storage::FetchResult>& result) {
     reading_ = false;
     if (result && runner_.leads()) delete_orphans_in_page(page, *result);
@@ -65,7 +67,10 @@ void OrphanedChunkScan::delete_orphans_in_page(const storage::RowPage& page, con
   for (const auto& [key, value] : rows) finder_->track_chunks_and_references(key, value);
   if (!rows.empty()) position_ = rows.back().first;
   if (rows.empty()) finder_->end_of_rows();
+  fenced_.insert_range(replica_.shape.fenced);
+  const MovedRowFilter may_be_arriving(std::vector(fenced_.begin(), fenced_.end()));
   for (const std::string& prefix : finder_->take_prefixes()) {
+    if (may_be_arriving.matches(prefix)) continue;
     runner_.open_batch().remove_prefix(prefix);
     ++deleted_values_;
   }

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <optional>
+#include <set>
 #include <string>
 
 #include "server/replica/commit/replica_state.h"
@@ -38,6 +39,7 @@ class OrphanedChunkScan {
   std::optional<OrphanedChunkFinder> finder_;  // None: there is nothing to scan.
   std::string position_;                       // The last row that the finder has seen.
   std::string end_;                            // The scan ends before this row. Empty: that is not known yet.
+  std::set<std::string> fenced_;  // The prefixes that were fenced during the scan. A key move may have written them.
   uint64_t deleted_values_ = 0;
   bool reading_ = false;
 };

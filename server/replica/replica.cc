@@ -94,11 +94,7 @@ void Replica::end_turn(bool gather) {
 
 bool Replica::has_unproposed() const { return leadership_ && leadership_->batches().has_open(); }
 
-// A fenced key expires without an event, because its new keyspace sends that. But before the switch, a key move would
-// copy the deletion, and then neither keyspace would.
 bool Replica::expire_due(size_t keys_max) {
-  if (const ChangeLog* move = applier().change_log(); move != nullptr && move->is_fenced_by(state_.shape.fenced))
-    return false;
   return leadership_ && leadership_->runner().expiry().delete_due_keys(keys_max);
 }
 

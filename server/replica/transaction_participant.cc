@@ -381,7 +381,7 @@ ReplyDelivery TransactionParticipant::lock_keys_and_read(const CommandCall& call
   // The key that stands for a whole range may have moved. So the coordinator is told the fences, and checks the others.
   const bool checks_fences = !replica_.shape.fenced.empty() &&
                              !(call.spec == &kLockStep && requested_lock_mode(step) == LockMode::kWholeRange &&
-                               replica_.host.level() >= kDatabaseZeroLevel);
+                               replica_.host.level() >= kDatabaseZeroLevel && !has_lost_all_keys(replica_.shape));
   for (const std::string_view key : step.keys) {
     if (!replica_.shape.holds(sharding::key_slot(key), key)) return write_step_reply(reply, kReshaped);
     const auto fences = [&](const std::string& prefix) { return key.starts_with(prefix); };

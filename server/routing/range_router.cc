@@ -327,6 +327,12 @@ std::string_view RangeRouter::deleted_keyspace_error(KeyspaceId keyspace) const 
   return node_.directory.key_moves().successors.contains(keyspace) ? kKeyspaceConverted : kKeyspaceDeleted;
 }
 
+bool follows_conversion(const RangeRouter& router, uint32_t level, const CommandSpec& spec, KeyPlace place,
+                        const ReplyTarget& target) {
+  return router.deleted_keyspace_error(place.keyspace) == kKeyspaceConverted && target.kind == ReplyTarget::Kind::kSession &&
+         place.slot != kAcrossRanges && level >= kDatabaseZeroLevel && can_run_as_transaction(spec);
+}
+
 bool RangeRouter::is_single_range_keyspace(KeyspaceId keyspace) const {
   const auto spans = ranges_.map().spans(keyspace);
   if (spans.size() != 1 || sharding_bits(keyspace) != 0 || !has_complete_range_map(keyspace)) return false;
@@ -337,11 +343,8 @@ bool RangeRouter::is_single_range_keyspace(KeyspaceId keyspace) const {
 Destination RangeRouter::destination(const OwnedCommand& command, RangeId range) {
   if (range == kSystemRange) return {.range = range};
   if (const KeyspaceId keyspace = command.place().keyspace; is_keyspace_deleted(keyspace)) {
-    // As after a split, the session runs the command again as a transaction, which finds the successor.
-    const std::string_view error = deleted_keyspace_error(keyspace);
-    const bool follows = error == kKeyspaceConverted && command.target().kind == ReplyTarget::Kind::kSession &&
-                         node_.level() >= kDatabaseZeroLevel && can_run_as_transaction(*command.spec());
-    return {follows ? Destination::Kind::kConverted : Destination::Kind::kGone, {}, error};
+    const bool follows = follows_conversion(*this, node_.level(), *command.spec(), command.place(), command.target());
+    return {follows ? Destination::Kind::kConverted : Destination::Kind::kGone, {}, deleted_keyspace_error(keyspace)};
   }
   if (!goes_by_slot(*command.spec())) {
     const bool gone = has_complete_range_map() && !ranges_.map().has(range);

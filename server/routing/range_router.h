@@ -160,6 +160,11 @@ inline bool has_split(const RangeRouter& router, KeyPlace place) {
   return place.needs_all_keys && !router.is_single_range_keyspace(place.keyspace);
 }
 
+// Whether a command for a deleted keyspace goes back to its session. As after a split, that runs it again as a
+// transaction, which finds the keyspace's successor. `level` is that of the cluster.
+bool follows_conversion(const RangeRouter& router, uint32_t level, const CommandSpec& spec, KeyPlace place,
+                        const ReplyTarget& target);
+
 // Returns the id of the queue in which a call keeps its order. A client's calls share one queue. Each call of the node
 // itself has its own, so none waits for another.
 inline uint64_t stream_of(const ReplyAddress& address) {

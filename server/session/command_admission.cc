@@ -105,6 +105,11 @@ bool needs_current_cluster_metadata(const ClientState& client, CommandSink& sink
          client.transaction.open() || prefixes.with.has_value();
 }
 
+bool uses_data(const ClientState& client, const CommandSpec& spec) {
+  return client.transaction.open() ? spec.session == SessionCommand::kExec || is_once(spec)
+                                   : spec.place != CommandPlace::kConnection || (spec.flags & kWrite) != 0 || is_once(spec);
+}
+
 void strip_idempotency_token(IncomingCommand& incoming) {
   if (const std::optional<Invocation> inner = behind_token(incoming.command)) {
     incoming.command = *inner;
@@ -175,10 +180,7 @@ auto CommandAdmission::recheck_held_command(const Barrier& held) -> Verdict {
                                                                                    uint64_t offset) -> Verdict {
   if (!sender_.order().failure().refuses_input_at(offset, spec)) [[likely]]
     return kRun;
-  const bool uses_data = client_.transaction.open()
-                             ? spec.session == SessionCommand::kExec || is_once(spec)
-                             : spec.place != CommandPlace::kConnection || (spec.flags & kWrite) != 0 || is_once(spec);
-  return uses_data ? record_refusal(kUnavailable, sender_.order().failure().refusal()) : kRun;
+  return uses_data(client_, spec) ? record_refusal(kUnavailable, sender_.order().failure().refusal()) : kRun;
 }
 
 // Takes the prefixes off the command. A trace captures the connection's output, so it waits for all earlier replies.
@@ -228,7 +230,8 @@ auto CommandAdmission::recheck_held_command(const Barrier& held) -> Verdict {
     -> Verdict {
   const Invocation& command = incoming.command;
   const bool needed = needs_current_cluster_metadata(client_, sink_, hub_, command, sender_.prefixes()) ||
-                      (incoming.has_token && !hub_.keyspaces.known);
+                      (incoming.has_token && !hub_.keyspaces.known) ||
+                      (client_.selected.number != 0 && moving_keys_.needs_current_number() && uses_data(client_, *command.spec));
   if (!needed || !sink_.is_member() || !passes_arity_auth_port_checks(command) || hub_.shared == nullptr) return kRun;
   const ClusterWideValues::Currency currency = hub_.shared->check_freshness_and_renew_lease();
   if (currency == ClusterWideValues::Currency::kCurrent) return kRun;
@@ -248,7 +251,9 @@ auto CommandAdmission::recheck_held_command(const Barrier& held) -> Verdict {
 
 [[gnu::always_inline]] inline auto CommandAdmission::check_keys_are_not_switching(const IncomingCommand& incoming)
     -> Verdict {
-  return moving_keys_.is_needed() ? follow_key_move_or_postpone(incoming.command) : kRun;
+  const bool may_be_concerned =
+      moving_keys_.is_needed() || (client_.selected.number != 0 && !hub_.keyspaces.former_prefixes.empty());
+  return may_be_concerned ? follow_key_move_or_postpone(incoming.command) : kRun;
 }
 
 // This comes after all checks that wait, because a command that is checked again would begin a second trace.
@@ -326,9 +331,11 @@ auto CommandAdmission::ensure_keyspace_or_postpone(const IncomingCommand& incomi
 }
 
 [[gnu::noinline]] auto CommandAdmission::follow_key_move_or_postpone(const Invocation& command) -> Verdict {
-  moving_keys_.follow_switches([this](const Invocation& queued) { queue_again_without_reply(queued); });
-  const bool is_concerned = passes_arity_auth_port_checks(command) && moving_keys_.concerns(command);
+  const bool is_valid = passes_arity_auth_port_checks(command);
+  const bool is_concerned = is_valid && moving_keys_.concerns(command);
   if (is_concerned && hub_.keyspaces.holds_moving_keys) return postpone();
+  if (const std::string error = is_valid ? moving_keys_.refusal_of_given_up_key(command) : ""; !error.empty())
+    return record_refusal(kNotAllowed, error);
   moving_keys_.note_admitted(is_concerned);
   return kRun;
 }

@@ -29,7 +29,10 @@ void CommandSender::send_blocking_command(const CommandSpec& spec, Argv argv) {
   RespWriter reply(text, client_.proto);
   if (for_copies) {
     // Keys that the connection has written may have moved since.
-    if (hub_.keyspaces.switches != switches_at_start_ && !written_.empty()) note_written_behind_rules();
+    if (hub_.keyspaces.switches != switches_at_start_ && !written_.empty()) {
+      if (!written_.others().empty()) written_.add_all({});
+      note_written_behind_rules();
+    }
     CopyRequest request{.certain = sink_.certain_followers(written_)};
     request.parse(argv);
     if (std::ranges::any_of(written_.others(), [](KeyspaceId id) { return consensus::is_convergent(id); })) {

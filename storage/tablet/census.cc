@@ -109,10 +109,12 @@ TabletCensus::~TabletCensus() { due_shares_->leave(due_); }
 // After a change of the window, the index has other rows than it should, so take_due() has it filled again. The first
 // window also needs a new count, because the saved one is too high if the node stopped just after it had dropped files.
 void TabletCensus::follow_expiry_window() {
-  if (window_ms_ == tablet_.expiry_window_ms()) return;
+  const bool has_new_window = window_ms_ != tablet_.expiry_window_ms();
+  if (!has_new_window && due_rounds_ == tablet_.due_rounds()) return;
   window_ms_ = tablet_.expiry_window_ms();
-  const bool is_first = undeleted_until_ms_ == 0;
-  undeleted_until_ms_ = window_ms_ != 0 ? DueRows::kForEver : tablet_.applied().time_ms;
+  due_rounds_ = tablet_.due_rounds();
+  const bool is_first = has_new_window && undeleted_until_ms_ == 0;
+  if (has_new_window) undeleted_until_ms_ = window_ms_ != 0 ? DueRows::kForEver : tablet_.applied().time_ms;
   if (counts_.known() && counts_.total().expiring == 0) return;
   ++window_changes_;
   due_ = DueRows(reads_.store().options().due_rows_bytes, 0);

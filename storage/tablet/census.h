@@ -129,6 +129,7 @@ class TabletCensus {
   Instant asked_;          // When take_due() was last called, or else when this object was created.
   bool armed_ = false;
   uint64_t window_ms_ = 0;       // The Tablet::expiry_window_ms() for which `due_` is kept.
+  uint64_t due_rounds_ = 0;      // The same for Tablet::due_rounds().
   uint64_t window_changes_ = 0;  // A scan from before such a change must not fill `due_`.
   // A row that expires by this time may go without a deletion, because it was left to a compaction here or on a leader.
   uint64_t undeleted_until_ms_ = 0;

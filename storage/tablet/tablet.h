@@ -144,6 +144,9 @@ class Tablet {
   // take_due() does not report those rows. After a call with 0, it reports all that are still there.
   void expire_by_window(uint64_t window_ms) { expiry_window_ms_ = window_ms; }
   uint64_t expiry_window_ms() const { return expiry_window_ms_; }
+  // Makes take_due() report all expired rows that are still there, which costs a scan.
+  void report_due_again() { ++due_rounds_; }
+  uint64_t due_rounds() const { return due_rounds_; }
   // Chooses whether RowSum::bytes is kept. Weighing begins with the next count(), which goes through all rows, and
   // then costs a lookup in the background for each row that is written.
   void weigh(bool weighs) { weighs_ = weighs; }
@@ -156,7 +159,7 @@ class Tablet {
   CompleteState complete_state_;
   std::optional<bool> keeps_expired_;  // If unset, TabletStoreOptions::keeps_expired applies.
   std::optional<bool> weighs_ = std::nullopt;
-  uint64_t expiry_window_ms_ = 0;
+  uint64_t expiry_window_ms_ = 0, due_rounds_ = 0;
   uint64_t keeps_expired_ms_ = 0;
 };
 

@@ -1,6 +1,7 @@
 // What takes a simulated client more than one command: transactions, values that expire, iterations of SCAN.
 #include <fmt/format.h>
 
+#include "server/commands/generic/scan.h"
 #include "server/resp/reply_parser.h"
 #include "test/sim/client.h"
 
@@ -100,7 +101,9 @@ void SimClient::take_page(std::string_view reply) {
   next();
   next();
   const uint64_t cursor = std::stoull(std::string(head.text));
-  if (cursor >= uint64_t{1} << 53 || (cursor != 0 && cursor <= cursor_)) {
+  // With prefix rules into ordered keyspaces, a cursor may be a drawn number instead of a position.
+  const bool are_positions = std::max(cursor, cursor_) < server::kScanCursorEnd;
+  if (cursor >= uint64_t{1} << 53 || (cursor != 0 && cursor <= cursor_ && are_positions)) {
     problems_.push_back(fmt::format("SCAN {} answered the cursor {}", cursor_, cursor));
   }
   next();

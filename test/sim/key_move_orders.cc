@@ -33,6 +33,21 @@ server::KeyspaceRecord KeyMoveOrders::draw_keyspace(std::string name) {
   return record;
 }
 
+// Mostly the prefix has a rule, and then it often goes back to where it has come from.
+server::KeyspaceRecord KeyMoveOrders::draw_handover(const server::Directory& directory,
+                                                    const std::vector<std::string>& names) {
+  std::vector<server::PrefixRule> rules;
+  for (const auto& [id, record] : directory.keyspaces()) rules.append_range(record.rules);
+  server::KeyspaceRecord wanted{.strategy = {}, .name = names[random_.below(names.size())]};
+  if (rules.empty() || random_.chance(0.2)) {
+    wanted.rules = {{prefixes_[random_.below(prefixes_.size())]}};
+    return wanted;
+  }
+  const server::PrefixRule& rule = wanted.rules.emplace_back(rules[random_.below(rules.size())]);
+  if (random_.chance(0.6)) wanted.name = is_default(rule.from) ? "default" : directory.keyspace(rule.from).name;
+  return wanted;
+}
+
 void KeyMoveOrders::give_order(server::Node& node) {
   using server::Request;
   constexpr size_t kKeyspacesMax = 6;
@@ -50,6 +65,11 @@ void KeyMoveOrders::give_order(server::Node& node) {
     if (!is_default(id) && id != kCursorKeyspace) names.push_back(record.name);
   }
   server::KeyMoveOrder order;
+  if (!prefixes_.empty() && !names.empty() && random_.chance(0.5)) {
+    order.keyspace = draw_handover(directory, names).encode();
+    if (random_.chance(0.4)) order.max_pause_ms = random_.between(10, 200);
+    return submit({.kind = Request::Kind::kMovePrefixes, .serial = moves.last_serial + 1, .text = order.encode()});
+  }
   order.converts = prefixes_.empty() || names.size() >= kKeyspacesMax || (!names.empty() && random_.chance(0.4));
   if (order.converts && names.empty()) return;
   server::KeyspaceRecord wanted =
@@ -70,6 +90,7 @@ void KeyMoveOrders::observe(SimMachine& machine) {
     ++counts_[job.outcome == Outcome::kCancelled         ? "(key move cancelled)"
               : job.outcome != Outcome::kDone            ? "(key move failed)"
               : job.description.contains("is converted") ? "(keyspace converted)"
+              : job.description.contains(" to default")  ? "(prefix moved back)"
                                                          : "(prefix moved)"];
     if (job.reason.contains("the copy differs")) problems_.push_back(job.description + ": " + job.reason);
   }
@@ -88,12 +109,14 @@ void KeyMoveOrders::look_for_old_keys() {
   SimMachine& machine = **running;
   const auto note = [this](const Result<std::optional<std::string>>& found) {
     if (!found) return problems_.push_back("the search for old keys has failed: " + found.error().message);
-    if (*found) problems_.push_back(fmt::format("default still has keys that have moved: {:.100}", **found));
+    if (*found) problems_.push_back(fmt::format("a keyspace still has keys that have moved: {:.100}", **found));
   };
   machine.run_on_loop([&machine, note] {
     for (const auto& [id, record] : machine.node()->directory().keyspaces()) {
       for (const server::PrefixRule& rule : record.rules)
-        server::find_key_with_prefix(machine.node()->data_plane().router(), {}, rule.prefix, note);
+        server::find_key_with_prefix(machine.node()->data_plane().router(), rule.from, rule.prefix, note);
+      for (const std::string& prefix : record.former_prefixes)
+        server::find_key_with_prefix(machine.node()->data_plane().router(), id, prefix, note);
     }
   });
 }

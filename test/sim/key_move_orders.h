@@ -22,7 +22,7 @@ class KeyMoveOrders {
   // Notes the stages and results that the machine has learned. Call it after each turn.
   void observe(SimMachine& machine);
   void process_ends(SimMachine& machine);
-  // Checks after the healing that `default` has none of the keys that have left it.
+  // Checks after the healing that no keyspace has any of the keys that have left it.
   void look_for_old_keys();
 
   const std::vector<std::string>& problems() const { return problems_; }
@@ -32,6 +32,7 @@ class KeyMoveOrders {
   void schedule_next_order();
   void give_order(server::Node& node);
   server::KeyspaceRecord draw_keyspace(std::string name);
+  server::KeyspaceRecord draw_handover(const server::Directory& directory, const std::vector<std::string>& names);
 
   World& world_;
   std::vector<std::unique_ptr<SimMachine>>& machines_;

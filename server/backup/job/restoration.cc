@@ -95,6 +95,7 @@ Result<void> Restoration::look() {
 KeyspaceRecord Restoration::record_for(KeyspaceId id) const {
   KeyspaceRecord record = saved_.keyspace(id);
   record.rules.clear();
+  record.former_prefixes.clear();
   record.name = name_of(id);
   const auto number = [](const auto& keyspace) { return keyspace.second.number; };
   if (!order_.as.empty() || (!is_whole_backup() && std::ranges::count(live_.keyspaces(), record.number, number) != 0))

@@ -45,13 +45,14 @@ Result<uint64_t> count_mass_deleted_keys_since(const BackupTask& backup_task, co
       const auto old = old_numbers.find(id);
       const uint64_t old_number = old != old_numbers.end() ? old->second : record.number;
       if (id != kCursorKeyspace && is_cache(record.limit)) caches.insert(old_number);
-      if (old_number != record.number && keys.contains(record.number)) {
-        later[old_number] += keys.at(record.number);
-        continue;
-      }
-      if (directory.key_moves().last_done_ms > earlier_ms && !record.rules.empty() &&
-          !earlier.contains(record.number) && keys.contains(record.number))
-        later[directory.keyspace(record.rules.front().from).number] += keys.at(record.number);
+      if (old_number != record.number && keys.contains(record.number)) later[old_number] += keys.at(record.number);
+    }
+    // The keys that a database lacks after a key move are not lost if others have gained as many.
+    if (directory.key_moves().last_done_ms > earlier_ms) {
+      uint64_t gained = 0;
+      for (const auto& [number, count] : keys)
+        gained += count - std::min(count, earlier.contains(number) ? earlier.at(number) : 0);
+      for (const auto& [number, count] : earlier) later[number] += gained;
     }
     done(keys_lost_in_mass_deletion(earlier, later, caches));
   });

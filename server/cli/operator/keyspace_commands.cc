@@ -105,7 +105,7 @@ json keyspace_request_from_options(const CliInput& input, bool for_creation) {
 Result<void> check_no_prefix_is_default(const json& body) {
   if (std::ranges::count(body.value("prefixes", json::array()), "default") == 0) return {};
   return Error{ErrorCode::kInvalidArgument,
-               "--prefix only adds a rule, and `cairnd keyspace remove-prefix` removes one. For keys that start with "
+               "--prefix only adds a rule, and `cairnd keyspace move-prefix` removes one. For keys that start with "
                "the word `default`, name a longer prefix, such as default:"};
 }
 
@@ -225,8 +225,8 @@ Result<void> convert_a_keyspace(const OperatorCall& call) {
   return run_key_move(call, keyspace_api_path(call, "/convert"), std::move(body));
 }
 
-Result<void> remove_prefixes_of_a_keyspace(const OperatorCall& call) {
-  return run_key_move(call, keyspace_api_path(call, "/remove-prefixes"),
+Result<void> move_prefixes_into_a_keyspace(const OperatorCall& call) {
+  return run_key_move(call, "/v1/keyspaces/" + url_text(call.input.text("--to")) + "/move-prefixes",
                       keyspace_request_from_options(call.input, true));
 }
 
@@ -404,15 +404,15 @@ void add_keyspace_commands(CliTable& table) {
                 operator_command("keyspace confirm-prefixes",
                                  "let FLUSHDB and users of database 0 reach the keys of old prefix rules",
                                  {name, kDryRunOption, kYesOption}, confirm_prefixes_of_a_keyspace),
-                operator_command("keyspace remove-prefix", "remove a prefix rule that has no keys",
-                                 {name,
-                                  {"--prefix", "PREFIX", "of the rule; may be repeated", true, true},
+                operator_command("keyspace move-prefix", "move keys back into default, or into another existing keyspace",
+                                 {{"--prefix", "PREFIX", "of the keys; may be repeated", true, true},
+                                  {"--to", "NAME", "the keyspace that gets them", true},
                                   kMaxPauseOption,
                                   kDryRunOption,
                                   kYesOption,
                                   kNoWaitOption,
                                   kTimeoutOption},
-                                 remove_prefixes_of_a_keyspace),
+                                 move_prefixes_into_a_keyspace),
                 operator_command("keyspace delete", "delete a keyspace with all its keys",
                                  {name, kDryRunOption, kYesOption}, delete_a_keyspace),
                 operator_command("keyspace keys", "list keys of an ordered keyspace, or of one tag",

@@ -90,7 +90,7 @@ class Grant {
       case Request::Kind::kTellOfIndex: return plan_index_request(request_, *facts_.directory);
       case Request::Kind::kSetFeed: return plan_feed_request(request_, facts_);
       case Request::Kind::kNoteMinorityWrites: note_minority_writes(); break;
-      case Request::Kind::kRemovePrefixes:
+      case Request::Kind::kMovePrefixes:
       case Request::Kind::kBeginKeyMove: return plan_key_move_start(request_, facts_);
       case Request::Kind::kAdvanceKeyMove:
       case Request::Kind::kCancelKeyMove: return plan_key_move_step(request_, facts_);

@@ -5,10 +5,12 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
+#include <ranges>
 
 #include "server/cluster/backups/backup_catalog.h"
 #include "server/cluster/planner/feed_grants.h"
 #include "server/cluster/planner/index_grants.h"
+#include "server/cluster/planner/prefix_handover.h"
 #include "server/cluster/state/key_move.h"
 #include "server/cluster/zones/two_zones.h"
 #include "server/commands/rows/feed.h"
@@ -69,47 +71,35 @@ class KeyMoveStart {
     return finish();
   }
 
-  // If the rule simply vanished, a node that has missed that would go on writing its keys into the keyspace, where no
-  // other node looks. A conversion gives the keyspace another id, so such writes fail. Its copy also sees every key.
-  Result<DirectoryChange> begin_removal_of_rules(const KeyspaceRecord& wanted) {
+  Result<DirectoryChange> begin_with_live_target(const KeyspaceRecord& wanted) {
     if (directory_.level() < kRuleUpkeepLevel)
-      return key_move_refusal("{}", level_too_low("removing a prefix rule", kRuleUpkeepLevel));
+      return key_move_refusal("{}", level_too_low("moving keys into an existing keyspace", kRuleUpkeepLevel));
     CAIRN_TRY_VOID(check_cluster());
-    CAIRN_TRY_VOID(choose_source_named(wanted.name));
-    if (wanted.rules.empty()) return key_move_refusal("name the rules that shall go, with at least one prefix");
-    KeyspaceRecord record = directory_.keyspace(move_.source);
-    std::vector<std::string> shown;
-    for (const PrefixRule& unwanted : wanted.rules) {
-      const std::string& prefix = shown.emplace_back(sharding::quoted(unwanted.prefix));
-      if (std::erase_if(record.rules, [&](const PrefixRule& rule) { return rule.prefix == unwanted.prefix; }) == 0)
-        return key_move_refusal("keyspace {} has no rule for the prefix {}", source_name(), prefix);
-      CAIRN_TRY_VOID(check_no_rule_refines(unwanted.prefix));
-    }
-    CAIRN_TRY_VOID(check_source_can_be_converted());
-    move_.description = fmt::format("keyspace {} gives up the prefix {}", record.name, fmt::join(shown, " and "));
-    CAIRN_TRY_VOID(plan_replacement(record));
+    const std::optional<KeyspaceId> target = directory_.keyspace_named(wanted.name);
+    if (!target) return Error{ErrorCode::kNotFound, "no keyspace of that name"};
+    move_.target = *target;
+    for (const PrefixRule& rule : wanted.rules) move_.prefixes.push_back(rule.prefix);
+    std::ranges::sort(move_.prefixes);
+    CAIRN_TRY(move_.source, source_of_handover(directory_, move_.prefixes, *target));
+    const KeyspaceRecord& record = directory_.keyspace(*target);
+    CAIRN_TRY_VOID(check_retention_is_no_longer(record.retention_ms));
+    if (directory_.import_of(*target) != 0)
+      return key_move_refusal("keyspace {} follows an import; wait for its end, or abort it", wanted.name);
+    if (record.limit.max_bytes != 0 && record.limit.policy == EvictionPolicy::kNoEviction &&
+        facts_.bytes_of(*target) + facts_.bytes_of(move_.source) > record.limit.max_bytes)
+      return key_move_refusal("the keys may not fit into the size limit of keyspace {}; raise it first", wanted.name);
+    describe_prefix_move(wanted.name);
     return finish();
   }
 
  private:
   Result<DirectoryChange> finish() {
     CAIRN_TRY_VOID(check_source());
-    close_target();
+    if (!move_.has_live_target()) close_target();
     change_.events = {move_.description};
     moves_.running = std::move(move_);
     change_.key_moves = moves_.encode();
     return std::move(change_);
-  }
-
-  Result<void> check_no_rule_refines(const std::string& prefix) const {
-    for (const auto& [id, record] : directory_.keyspaces()) {
-      for (const PrefixRule& rule : record.rules) {
-        if (rule.from != move_.source || !rule.prefix.starts_with(prefix)) continue;
-        return key_move_refusal("keyspace {} has its prefix {} from this rule; remove that one first", record.name,
-                                sharding::quoted(rule.prefix));
-      }
-    }
-    return {};
   }
 
   std::string source_name() const {
@@ -150,36 +140,37 @@ class KeyMoveStart {
     if (wanted.leader_zones.empty()) wanted.leader_zones = TwoZones(directory_).zones_to_copy_from(move_.source);
     if (wanted.replication_factor == 0) wanted.replication_factor = source.replication_factor;
     CAIRN_TRY_VOID(create_target(wanted));
-    std::vector<std::string> shown;
     for (PrefixRule& rule : target().rules) {
       if (rule.from != move_.source)
         return key_move_refusal("the prefixes belong to different keyspaces; move those of each in a job of its own");
       rule.state = PrefixRule::State::kActive;
       move_.prefixes.push_back(rule.prefix);
-      shown.push_back(sharding::quoted(rule.prefix));
     }
     std::ranges::sort(move_.prefixes);
-    // The source has dropped older samples without telling its series, which a longer retention would expect to find.
-    const uint64_t retention_ms = source.retention_ms;
-    if (retention_ms != 0 && (wanted.retention_ms == 0 || wanted.retention_ms > retention_ms))
-      return key_move_refusal("keyspace {} has a retention; choose the same or a shorter one, and raise it afterwards",
-                              source_name());
-    move_.description = fmt::format("the keys with the prefix {} move from keyspace {} to {}", fmt::join(shown, " or "),
-                                    source_name(), wanted.name);
+    describe_prefix_move(wanted.name);
     move_.settings = target().encode();
-    return {};
+    return check_retention_is_no_longer(wanted.retention_ms);
   }
 
-  Result<void> choose_source_named(const std::string& name) {
-    const std::optional<KeyspaceId> source = directory_.keyspace_named(name);
-    if (!source) return Error{ErrorCode::kNotFound, "no keyspace of that name"};
-    move_.source = *source;
-    move_.prefixes = {""};
-    return {};
+  void describe_prefix_move(std::string_view target_name) {
+    move_.description =
+        fmt::format("the keys with the prefix {} move from keyspace {} to {}",
+                    fmt::join(move_.prefixes | std::views::transform(&sharding::quoted), " or "), source_name(), target_name);
+  }
+
+  // The source has dropped older samples without telling its series, which a longer retention would expect to find.
+  Result<void> check_retention_is_no_longer(uint64_t wanted_ms) const {
+    const uint64_t retention_ms = directory_.keyspace(move_.source).retention_ms;
+    if (retention_ms == 0 || (wanted_ms != 0 && wanted_ms <= retention_ms)) return {};
+    return key_move_refusal("keyspace {} has a retention; choose the same or a shorter one, and raise it afterwards",
+                            source_name());
   }
 
   Result<void> plan_conversion(const KeyspaceRecord& wanted) {
-    CAIRN_TRY_VOID(choose_source_named(wanted.name));
+    const std::optional<KeyspaceId> source = directory_.keyspace_named(wanted.name);
+    if (!source) return Error{ErrorCode::kNotFound, "no keyspace of that name"};
+    move_.source = *source;
+    move_.prefixes = {""};
     CAIRN_TRY_VOID(check_source_can_be_converted());
     const KeyspaceRecord& old = directory_.keyspace(move_.source);
     const KeyspaceRecord record = settings_after_conversion(old, wanted);
@@ -283,21 +274,22 @@ class KeyMoveStart {
 };
 
 bool disturbs_key_move(const DirectoryChange& change, const Directory& directory, const KeyMove& move) {
+  const KeyMoves& moves = directory.key_moves();
   for (const auto& [id, record] : change.keyspaces) {
-    const bool is_fixed = id == move.target ? !move.has_switched() : id == move.source && move.is_conversion();
+    const bool is_fixed = moves.is_unfinished(id) || (id == move.source && move.is_conversion());
     if (record ? is_fixed || has_pending_rule(*record) : id == move.source || id == move.target) return true;
-    if (record && id == move.source && record->retention_ms != directory.keyspace(id).retention_ms) return true;
+    if (record && moves.holds_ranges_of(id) && record->retention_ms != directory.keyspace(id).retention_ms) return true;
   }
   for (const auto& [id, row] : change.ranges) {
-    if (!row || row->keyspace_id != move.source) continue;
+    if (!row || !moves.holds_ranges_of(row->keyspace_id)) continue;
     const bool reshapes = row->order.other.value != 0;
     const sharding::RangeDescriptor* known = directory.find_range(id);
     if ((known == nullptr || known->serial != row->serial) && (reshapes || move.holds_clients())) return true;
   }
-  if (const auto indexes = change.indexes.find(move.source); indexes != change.indexes.end()) {
-    for (const IndexRecord::Index& index : indexes->second.indexes) {
+  for (const auto& [id, record] : change.indexes) {
+    for (const IndexRecord::Index& index : record.indexes) {
       const auto overlaps = [&](const std::string& prefix) { return index_overlaps_prefix(index.definition, prefix); };
-      if (std::ranges::any_of(move.prefixes, overlaps)) return true;
+      if (moves.holds_ranges_of(id) && std::ranges::any_of(move.prefixes, overlaps)) return true;
     }
   }
   return std::ranges::any_of(change.feeds, [](const auto& feed) { return Feed::decode(feed.second).is_on(); });
@@ -310,23 +302,13 @@ Result<DirectoryChange> plan_key_move_start(const Request& request, const Planne
   const std::optional<KeyspaceRecord> wanted = order ? KeyspaceRecord::decode(order->keyspace) : std::nullopt;
   if (!wanted) return key_move_refusal("the leader of the system range cannot read this request");
   KeyMoveStart start(facts, *order);
-  CAIRN_TRY(DirectoryChange change, request.kind == Request::Kind::kRemovePrefixes
-                                        ? start.begin_removal_of_rules(*wanted)
+  CAIRN_TRY(DirectoryChange change, request.kind == Request::Kind::kMovePrefixes
+                                        ? start.begin_with_live_target(*wanted)
                                         : start.begin(*wanted, order->converts));
   // The sender names the job in its reply, so it must have known the last one.
   if (request.serial != facts.directory->key_moves().last_serial + 1)
     return key_move_refusal("another job has moved keys just now; repeat the request");
   return change;
-}
-
-std::vector<std::string> prefixes_given_up(const KeyMove& move, const KeyspaceRecord& source) {
-  std::vector<std::string> prefixes;
-  if (!move.is_conversion()) return prefixes;
-  const std::vector<PrefixRule> kept = KeyspaceRecord::decode(move.settings).value_or(KeyspaceRecord()).rules;
-  for (const PrefixRule& rule : source.rules) {
-    if (std::ranges::count(kept, rule.prefix, &PrefixRule::prefix) == 0) prefixes.push_back(rule.prefix);
-  }
-  return prefixes;
 }
 
 Result<void> check_change_beside_key_move(const DirectoryChange& change, const Directory& directory) {

@@ -2,27 +2,19 @@
 // (docs/design/key-moves.md). Pure.
 #pragma once
 
-#include <string>
-#include <vector>
-
 #include "base/result.h"
 
 namespace cairn::server {
 
 class Directory;
 struct DirectoryChange;
-struct KeyMove;
-struct KeyspaceRecord;
 struct PlannerFacts;
 struct Request;
 
-// As plan_operator_request(), for kBeginKeyMove and kRemovePrefixes.
+// As plan_operator_request(), for kBeginKeyMove and kMovePrefixes.
 Result<DirectoryChange> plan_key_move_start(const Request& request, const PlannerFacts& facts);
 // The same for kAdvanceKeyMove and kCancelKeyMove. If a stage cannot end yet, the error says why.
 Result<DirectoryChange> plan_key_move_step(const Request& request, const PlannerFacts& facts);
-
-// The prefixes whose rules a conversion removes from `source`. It fails if it finds a key with one of them.
-std::vector<std::string> prefixes_given_up(const KeyMove& move, const KeyspaceRecord& source);
 
 // Refuses the change that another request has asked for, if it does not go together with the running key move.
 Result<void> check_change_beside_key_move(const DirectoryChange& change, const Directory& directory);

@@ -4,7 +4,7 @@
 // 1. The stages follow each other only as may_follow() says.
 // 2. One keyspace at a time takes the writes of a key. The target gets its rules only with the switch. The switch needs
 //    every range of the source to have confirmed its fence, and no later step lifts that fence.
-// 3. Nothing of the source is deleted before the switch, and nothing of the target after it.
+// 3. Nothing of the source is deleted before the switch, and nothing of the target after it. A live target always stays.
 // They follow from the step's own decisions, whatever the report or the directory says, so no fault can break them.
 #include <fmt/format.h>
 
@@ -15,6 +15,7 @@
 #include "server/cluster/backups/backup_catalog.h"
 #include "server/cluster/planner/key_move_grants.h"
 #include "server/cluster/planner/keyspace_grants.h"
+#include "server/cluster/planner/prefix_handover.h"
 #include "server/cluster/planner/range_change_orders.h"
 #include "server/cluster/state/key_move.h"
 #include "server/cluster/wire/requests.h"
@@ -31,7 +32,7 @@ bool fences_moving_keys(const sharding::RangeDescriptor& row, const KeyMove& mov
 bool may_follow(const KeyMove& move, std::optional<KeyMove::Stage> next) {
   using enum KeyMove::Stage;
   if (next == move.stage) return true;
-  const bool gives_up = !next || next == kPreparing;
+  const bool gives_up = !next || next == kPreparing || next == kUndoing;
   switch (move.stage) {
     case kPreparing: return gives_up || next == kCopying;
     case kCopying: return gives_up || next == kChecking;
@@ -41,7 +42,8 @@ bool may_follow(const KeyMove& move, std::optional<KeyMove::Stage> next) {
     case kFencing: return next == kOpening || next == kReopening;
     case kReopening: return gives_up || next == kCatchingUp;
     case kOpening: return move.is_conversion() ? !next : next == kCleaning;
-    case kCleaning: return !next;
+    case kCleaning:
+    case kUndoing: return !next;
   }
   return false;
 }
@@ -55,7 +57,7 @@ void assert_key_move_invariants(const Directory& directory, const KeyMove& befor
   const bool is_switched = before.has_switched() || next == KeyMove::Stage::kOpening;
   const auto target = change.keyspaces.find(before.target);
   if (!is_switched && target != change.keyspaces.end() && target->second)
-    CAIRN_ASSERT_MSG(target->second->rules.empty(), kTwoOwners);
+    CAIRN_ASSERT_MSG(target->second->rules == directory.keyspace(before.target).rules, kTwoOwners);
   if (is_switched && !before.has_switched()) {
     for (const auto& span : directory.range_map().spans(before.source)) {
       const sharding::RangeDescriptor& row = *directory.find_range(span.range);
@@ -71,7 +73,7 @@ void assert_key_move_invariants(const Directory& directory, const KeyMove& befor
 
   constexpr const char* kLostKeys = "a key move deletes the keyspace that has the keys";
   const KeyspaceId owner = is_switched ? before.target : before.source;
-  for (const auto& [id, record] : change.keyspaces) CAIRN_ASSERT_MSG(record || id != owner, kLostKeys);
+  for (const auto& [id, record] : change.keyspaces) CAIRN_ASSERT_MSG(record || (id != owner && !before.has_live_target()), kLostKeys);
   for (const auto& [id, row] : change.ranges) {
     const sharding::RangeDescriptor* known = directory.find_range(id);
     CAIRN_ASSERT_MSG(row || known == nullptr || known->keyspace_id != owner, kLostKeys);
@@ -95,6 +97,7 @@ class KeyMoveStep {
 
   Result<DirectoryChange> cancel() {
     if (move_.has_switched()) return refusal("it is too late: the keys have moved");
+    if (move_.stage == Stage::kUndoing) return refusal("it is ending already, and only deletes its copy");
     tell(fmt::format("the job {} ends, and the keys stay where they are", key_move_job_id(move_.serial)));
     stop(Outcome::kCancelled, "it was cancelled");
     return finish({});
@@ -137,9 +140,11 @@ class KeyMoveStep {
   }
 
   std::string reason_to_give_up() const {
-    if (move_.has_switched()) return {};
+    if (move_.stage >= Stage::kOpening) return {};
     if (directory_.cluster()->given_up.size() != move_.lost_nodes)
       return "the cluster has recovered from the loss of nodes, which may have taken copied rows with them";
+    if (move_.has_live_target() && directory_.import_of(move_.target) != 0)
+      return "an import or a restore has begun in the target";
     return directory_.import_of(move_.source) != 0 ? "an import or a restore has begun in the source" : "";
   }
 
@@ -152,7 +157,10 @@ class KeyMoveStep {
 
   Result<void> end_stage() {
     switch (move_.stage) {
-      case Stage::kPreparing: CAIRN_TRY_VOID(check_source_keeps_its_ranges()); return enter(Stage::kCopying);
+      case Stage::kPreparing:
+        CAIRN_TRY_VOID(check_source_keeps_its_ranges());
+        if (move_.has_live_target()) move_.first_epoch = move_.epoch;
+        return enter(Stage::kCopying);
       case Stage::kCopying: return enter(CAIRN_PLANTED("key-move-skips-check") ? Stage::kCatchingUp : Stage::kChecking);
       case Stage::kChecking: return enter(Stage::kCatchingUp);
       case Stage::kCatchingUp: CAIRN_TRY_VOID(check_pause_can_be_short()); return enter(Stage::kPausing);
@@ -163,6 +171,7 @@ class KeyMoveStep {
         if (!move_.is_conversion()) return enter(Stage::kCleaning);
         break;
       case Stage::kCleaning: break;
+      case Stage::kUndoing: end_job(move_.after_reopening); return {};
     }
     end_job(Outcome::kDone);
     return {};
@@ -184,8 +193,8 @@ class KeyMoveStep {
     return refusal("a range of the source is being split or merged");
   }
 
-  Result<void> check_source_has_no_orders() const {
-    for (const sharding::RangeDescriptor* row : rows_of(move_.source)) {
+  Result<void> check_has_no_orders(KeyspaceId keyspace) const {
+    for (const sharding::RangeDescriptor* row : rows_of(keyspace)) {
       if (directory_.with_orders().contains(row->id))
         return refusal(fmt::format("range {} is busy: {}", row->id.value, row->decision.text));
     }
@@ -200,7 +209,8 @@ class KeyMoveStep {
 
   Result<void> check_pause_can_be_short() const {
     CAIRN_TRY_VOID(check_no_backup_runs());
-    CAIRN_TRY_VOID(check_source_has_no_orders());
+    if (move_.has_live_target()) CAIRN_TRY_VOID(check_has_no_orders(move_.target));
+    CAIRN_TRY_VOID(check_has_no_orders(move_.source));
     if (!are_rules_applied_to_all_ranges(directory_, move_.source) ||
         !are_rules_applied_to_all_ranges(directory_, move_.target))
       return refusal("some ranges do not have the present prefix rules yet");
@@ -209,7 +219,7 @@ class KeyMoveStep {
 
   // The orders are part of this change, because propagate_keyspace_rules_to_ranges() takes several steps.
   Result<void> fence_source() {
-    CAIRN_TRY_VOID(check_source_has_no_orders());
+    CAIRN_TRY_VOID(check_has_no_orders(move_.source));
     if (CAIRN_PLANTED("key-move-switches-early")) return switch_to_target();
     std::vector<std::string> fenced = fenced_prefixes_of(directory_, move_.source);
     fenced.insert(fenced.end(), move_.prefixes.begin(), move_.prefixes.end());
@@ -242,14 +252,37 @@ class KeyMoveStep {
   Result<void> switch_to_target() {
     if (!has_last_changes_of_all_ranges() && !CAIRN_PLANTED("key-move-switches-early"))
       return refusal("a range of the source has got another order");
-    const std::optional<KeyspaceRecord> settings = KeyspaceRecord::decode(move_.settings);
-    if (!settings) return refusal("the settings of the new keyspace cannot be read");
-    edits_.change.keyspaces[move_.target] = settings;
-    if (move_.is_conversion()) replace_source();
+    if (move_.has_live_target()) {
+      hand_prefixes_over();
+    } else {
+      const std::optional<KeyspaceRecord> settings = KeyspaceRecord::decode(move_.settings);
+      if (!settings) return refusal("the settings of the new keyspace cannot be read");
+      edits_.change.keyspaces[move_.target] = settings;
+      if (move_.is_conversion()) replace_source();
+    }
     ++moves_.switches;
     move_.progress.parts.clear();
-    tell(fmt::format("job {}: keyspace {} has the keys now", key_move_job_id(move_.serial), settings->name));
+    tell(fmt::format("job {} has switched: {}", key_move_job_id(move_.serial), move_.description));
     return enter(Stage::kOpening);
+  }
+
+  // The clients wait until the target's ranges take the keys, so their orders are part of this change.
+  void hand_prefixes_over() {
+    const auto is_moving = [this](const std::string& key) {
+      return std::ranges::any_of(move_.prefixes, [&](const std::string& prefix) { return key.starts_with(prefix); });
+    };
+    std::vector<std::string> fenced = fenced_prefixes_of(directory_, move_.target);
+    std::erase_if(fenced, is_moving);
+    for (auto& [id, record] : keyspaces_after_handover(directory_, move_.prefixes, move_.source, move_.target)) {
+      for (const PrefixRule& rule : record.rules) {
+        if (rule.from == move_.target && is_moving(rule.prefix)) fenced.push_back(rule.prefix);
+      }
+      edits_.change.keyspaces[id] = std::move(record);
+    }
+    std::ranges::sort(fenced);
+    for (const sharding::RangeDescriptor* row : rows_of(move_.target)) {
+      if (!directory_.with_orders().contains(row->id)) edits_.order_keyspace_rules_update(*row, fenced);
+    }
   }
 
   void replace_source() {
@@ -276,7 +309,7 @@ class KeyMoveStep {
 
   // Ends a pause, an attempt or the job. If the source is fenced, the clients wait until it takes the keys again.
   void stop(Outcome outcome, const std::string& why) {
-    if (move_.has_switched() || outcome < move_.after_reopening) return;
+    if (move_.stage >= Stage::kOpening || outcome < move_.after_reopening) return;
     move_.after_reopening = outcome;
     move_.reason = why;
     if (move_.stage == Stage::kReopening) return;
@@ -295,9 +328,9 @@ class KeyMoveStep {
       move_.reason =
           fmt::format("{} pauses did not end within {} ms, the last one because {}. Try a longer --max-pause",
                       move_.pauses, move_.max_pause_ms, move_.reason);
-      end_job(Outcome::kFailed);
+      give_up_job(Outcome::kFailed);
     } else if (outcome != Outcome::kRestart) {
-      end_job(outcome);
+      give_up_job(outcome);
     } else if (move_.attempt < KeyMove::kAttemptsMax) {
       ++move_.attempt;
       move_.stage = Stage::kPreparing;
@@ -306,8 +339,16 @@ class KeyMoveStep {
     } else {
       move_.reason =
           fmt::format("the copy had to begin {} times, the last time because {}", move_.attempt, move_.reason);
-      end_job(Outcome::kFailed);
+      give_up_job(Outcome::kFailed);
     }
+  }
+
+  // Until the first copy begins, the keys with the prefixes in a live target may be its own.
+  void give_up_job(Outcome outcome) {
+    if (!move_.has_live_target() || (move_.stage == Stage::kPreparing && move_.attempt == 1)) return end_job(outcome);
+    move_.after_reopening = outcome;
+    move_.stage = Stage::kUndoing;
+    move_.progress = {};
   }
 
   void end_job(Outcome outcome) {
@@ -319,7 +360,7 @@ class KeyMoveStep {
           fmt::format(": {} keys compared, with a pause of {} ms", move_.progress.keys, move_.progress.pause_ms);
     } else {
       ended.reason = move_.reason;
-      remove_keyspace_and_ranges(directory_, move_.target, edits_);
+      if (!move_.has_live_target()) remove_keyspace_and_ranges(directory_, move_.target, edits_);
     }
     tell(fmt::format("job {} has ended: {}", key_move_job_id(move_.serial),
                      outcome == Outcome::kDone ? ended.description : ended.reason));

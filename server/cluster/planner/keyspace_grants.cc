@@ -186,12 +186,19 @@ class KeyspaceGrant {
     CAIRN_TRY(const KeyspaceId id, existing());
     KeyspaceRecord record = directory_.keyspace(id);
     if (record.number == 0) return keyspace_request_error("the keyspace {} holds no keys of clients", record.name);
+    // Only for such a keyspace do the nodes check that they have not missed the change (needs_current_number()).
+    if (record.number < kDatabases && record.rules.empty())
+      return keyspace_request_error("keyspace {} has no prefix rule, so its number is how clients reach it", record.name);
     if (record.number >= kDatabases) {
       return keyspace_request_error("keyspace {} has the number {}, and only the numbers below {} can be given up",
                                     record.name, record.number, kDatabases);
     }
     if (wanted_.number != 0 && wanted_.number < kDatabases)
       return keyspace_request_error("the numbers below {} belong to applications", kDatabases);
+    for (const auto& [node, member] : directory_.nodes()) {
+      if (consensus::is_convergent(id) && member.membership != Membership::kGone && !facts_.reaches(node))
+        return keyspace_request_error("node {} does not answer, and would keep using the old number", node.value);
+    }
     CAIRN_TRY_VOID(check_no_job_uses_number(id));
     CAIRN_TRY_VOID(choose_number(edits_.change.cluster.emplace(*directory_.cluster())));
     const uint32_t old_number = std::exchange(record.number, wanted_.number);
@@ -351,6 +358,11 @@ class KeyspaceGrant {
   Result<KeyspaceId> previous_owner_of(KeyspaceId id, const KeyspaceRecord& own, const std::string& prefix) const {
     CAIRN_TRY_VOID(check_prefix_length(prefix));
     if (id == kCursorKeyspace) return keyspace_request_error("the keyspace {} holds no keys of clients", kCursorsName);
+    for (const std::string& former : own.former_prefixes) {
+      if (prefix.starts_with(former) && prefix != former)
+        return keyspace_request_error("keyspace {} has given up the prefix {}, and can only take all of it again",
+                                      own.name, sharding::quoted(former));
+    }
     std::map<KeyspaceId, KeyspaceRecord> all = directory_.keyspaces();
     all[id] = own;
     KeyspaceId giver;
@@ -419,13 +431,17 @@ std::map<KeyspaceId, std::vector<std::string>> fenced_prefixes_by_keyspace(const
     for (const PrefixRule& rule : record.rules) {
       if (rule.state != PrefixRule::State::kAsked) fences[rule.from].push_back(rule.prefix);
     }
+    if (!record.former_prefixes.empty()) fences[id].append_range(record.former_prefixes);
   }
   if (const std::optional<KeyMove>& move = directory.key_moves().running; move && !move->has_switched()) {
     if (move->is_conversion()) fences[move->target] = fences[move->source];
-    if (move->stage == KeyMove::Stage::kFencing)
-      std::ranges::copy(move->prefixes, std::back_inserter(fences[move->source]));
+    if (move->has_live_target()) fences[move->target].append_range(move->prefixes);
+    if (move->stage == KeyMove::Stage::kFencing) fences[move->source].append_range(move->prefixes);
   }
-  for (auto& [id, prefixes] : fences) std::ranges::sort(prefixes);
+  for (auto& [id, prefixes] : fences) {
+    std::ranges::sort(prefixes);
+    prefixes.erase(std::ranges::unique(prefixes).begin(), prefixes.end());
+  }
   return fences;
 }
 }  // namespace
@@ -572,6 +588,7 @@ DirectoryChange advance_or_drop_prefix_rule(const Directory& directory, Keyspace
     record.rules.erase(known);
     change.events = {fmt::format("keyspace {} does not get the prefix {}: such a key exists", record.name, prefix)};
   } else if (known->active()) {
+    std::erase_if(record.former_prefixes, [&](const std::string& former) { return former.starts_with(rule.prefix); });
     change.events = {fmt::format("keyspace {} has the prefix {}", record.name, prefix)};
   }
   change.keyspaces[keyspace] = std::move(record);

@@ -140,8 +140,8 @@ sharding::PlannerOptions planner_options(const PlannerFacts& facts, KeyspaceId k
   const ClusterRecord& cluster = *facts.directory->cluster();
   const uint32_t founders = std::max(cluster.initial_nodes, 1u);
   const uint32_t ranges = facts.directory->first_ranges(keyspace);
-  // The source of a key move is only repaired: a new replica has no record of earlier changes.
-  const bool is_copied = facts.directory->key_moves().is_source(keyspace);
+  // The keyspaces of a key move are only repaired: a new replica of the source has no record of earlier changes.
+  const bool is_copied = facts.directory->key_moves().holds_ranges_of(keyspace);
   return {.policy = is_copied ? sharding::Rebalancing::kFixed : facts.directory->rebalancing(keyspace),
           .copies = facts.directory->replication_factor(keyspace),
           .balance = facts.settings->balance && !is_copied,
@@ -202,9 +202,9 @@ void plan_node_exit_or_location_update(const PlannerFacts& facts, DirectoryChang
 void apply_placement_order(const sharding::Order& order, const PlannerFacts& facts, RangeChangeOrders& edits) {
   const RangeDescriptor& row = *facts.directory->find_range(order.range);
   const bool by_key = is_ordered(row.keyspace_id);
-  if (const std::optional<KeyMove>& move = facts.directory->key_moves().running;
-      move && move->source == row.keyspace_id && order.kind != sharding::Order::Kind::kLead &&
-      (order.kind != sharding::Order::Kind::kMove || move->holds_clients()))
+  if (const KeyMoves& moves = facts.directory->key_moves();
+      moves.running && moves.holds_ranges_of(row.keyspace_id) && order.kind != sharding::Order::Kind::kLead &&
+      (order.kind != sharding::Order::Kind::kMove || moves.running->holds_clients()))
     return;
   switch (order.kind) {
     case sharding::Order::Kind::kMove: return edits.plan_replica_move(row, order.nodes, order.reason);

@@ -33,6 +33,7 @@ void fields(Io& io, KeyMoves::Ended& ended) {
 template <class Io>
 void fields(Io& io, KeyMoves& moves) {
   io(moves.last_serial, moves.running, moves.ended, moves.switches, moves.last_done_ms, moves.successors);
+  if (moves.running && io.continues(moves.running->has_live_target())) io(moves.running->first_epoch);
 }
 template <class Io>
 void fields(Io& io, KeyMoveOrder& order) {
@@ -49,13 +50,14 @@ std::string key_move_job_id(uint64_t serial) { return fmt::format("{}{}", kKeyMo
 
 // An earlier release would try to restore the target, which such a backup lacks.
 bool KeyMoves::allows_snapshots(uint32_t level) const {
-  return !running || (level >= kRuleUpkeepLevel && running->stage <= KeyMove::Stage::kCatchingUp);
+  return !running ||
+         (level >= kRuleUpkeepLevel && !running->has_live_target() && running->stage <= KeyMove::Stage::kCatchingUp);
 }
 
 std::string KeyMoves::running_job_text() const {
   CAIRN_ASSERT(running.has_value());
   return fmt::format("the job {} is running ({}); wait for it{}", key_move_job_id(running->serial),
-                     running->description, running->has_switched() ? "" : ", or cancel it");
+                     running->description, running->stage >= KeyMove::Stage::kOpening ? "" : ", or cancel it");
 }
 
 std::string KeyMoves::encode() const { return cairn::encode_fields(kKeyMoveFormat, *this); }
@@ -64,7 +66,7 @@ std::optional<KeyMoves> KeyMoves::decode(std::string_view row) {
   std::optional<KeyMoves> moves = cairn::decode_fields<KeyMoves>(kKeyMoveFormat, row);
   if (!moves || !moves->running) return moves;
   const KeyMove& move = *moves->running;
-  return move.prefixes.empty() || move.stage > KeyMove::Stage::kCleaning ? std::nullopt : moves;
+  return move.prefixes.empty() || move.stage > KeyMove::Stage::kUndoing ? std::nullopt : moves;
 }
 
 std::string KeyMoveOrder::encode() const { return cairn::encode_fields(kKeyMoveFormat, *this); }

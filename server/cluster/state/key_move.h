@@ -20,7 +20,7 @@ namespace cairn::server {
 struct KeyMove {
   // The numbers of both enums are stored.
   enum class Stage : uint8_t {
-    kPreparing,   // The target is emptied, and each source range reports the position of its changes.
+    kPreparing,   // The target is cleared, and each source range reports the position of its changes.
     kCopying,     // The rows are copied. From here on, the changes are copied too.
     kChecking,    // The counts and checksums of source and target are compared.
     kCatchingUp,  // The job waits for a moment at which the pause will be short.
@@ -29,6 +29,7 @@ struct KeyMove {
     kReopening,   // The pause has failed, and the source ranges take the keys again.
     kOpening,     // The keys belong to the target, whose leaders are learning that.
     kCleaning,    // The clients continue, and the old rows are deleted.
+    kUndoing,     // The job has ended without a switch, and the copied rows are deleted from a target that stays.
   };
   enum class Outcome : uint8_t { kNone, kRestart, kFailed, kCancelled, kDone };
 
@@ -58,7 +59,8 @@ struct KeyMove {
   KeyspaceId source = {}, target = {};
   std::vector<std::string> prefixes = {};  // They are sorted. A conversion has only the empty one.
   std::string description = {};
-  std::string settings = {};  // The encoded KeyspaceRecord that the target gets at the switch.
+  // The encoded KeyspaceRecord that a new target gets at the switch. Empty: the target has existed before the job.
+  std::string settings = {};
   uint64_t max_pause_ms = kUsualPauseMs;
   uint64_t lost_nodes = 0;  // The size of ClusterRecord::given_up when the job began.
 
@@ -68,13 +70,15 @@ struct KeyMove {
   uint64_t attempt = 1;  // How often the copy has begun.
   uint64_t pauses = 0;   // How many pauses have failed.
   Progress progress = {};
-  Outcome after_reopening = Outcome::kNone;
-  std::string reason = {};  // Why the last attempt or pause has ended.
+  Outcome after_reopening = Outcome::kNone;  // It also tells how the job ends after kUndoing.
+  std::string reason = {};                   // Why the last attempt or pause has ended.
+  uint64_t first_epoch = 0;                  // With a live target, the epoch in which the present copy has begun.
 
   bool is_conversion() const { return prefixes.front().empty(); }
-  bool has_switched() const { return stage >= Stage::kOpening; }
+  bool has_live_target() const { return settings.empty(); }  // The target serves other keys during the job.
+  bool has_switched() const { return stage == Stage::kOpening || stage == Stage::kCleaning; }
   bool holds_clients() const { return stage >= Stage::kPausing && stage <= Stage::kOpening; }
-  // The value of RowView::import in the target's ranges before the switch. Only writes of this epoch have it.
+  // The value of RowView::import in the ranges of a new target before the switch. Only writes of this epoch have it.
   uint64_t import() const;
 };
 
@@ -98,12 +102,18 @@ struct KeyMoves {
   std::map<KeyspaceId, KeyspaceId> successors = {};
 
   bool is_source(KeyspaceId keyspace) const { return running && running->source == keyspace; }
+  // Whether the keyspace serves clients while the job writes rows into it that do not count yet.
+  bool is_receiving(KeyspaceId keyspace) const {
+    return running && running->target == keyspace && running->has_live_target() && !running->has_switched();
+  }
+  // Whether the job depends on the present ranges of the keyspace, so that they must not split or merge.
+  bool holds_ranges_of(KeyspaceId keyspace) const { return is_source(keyspace) || is_receiving(keyspace); }
   // Whether the keyspace has only some of its keys yet, so that clients must not use it.
   bool is_unfinished(KeyspaceId keyspace) const {
-    return running && running->target == keyspace && !running->has_switched();
+    return running && running->target == keyspace && !running->has_live_target() && !running->has_switched();
   }
   // Whether a backup or an export can be taken at this cluster level. Until the pause, the source has all keys, and
-  // the target can be left out. Later the keys are in two keyspaces, and a snapshot would not tell which one counts.
+  // a new target can be left out. Later the keys are in two keyspaces, and a snapshot would not tell which one counts.
   bool allows_snapshots(uint32_t level) const;
   // Says which job runs, for a request that has to wait for it. Requires: one runs.
   std::string running_job_text() const;
@@ -112,7 +122,7 @@ struct KeyMoves {
   static std::optional<KeyMoves> decode(std::string_view row);
 };
 
-// The text of Request::Kind::kBeginKeyMove.
+// The text of Request::Kind::kBeginKeyMove and kMovePrefixes.
 struct KeyMoveOrder {
   bool converts = false;
   // An encoded KeyspaceRecord. A conversion takes only its name, sharding, ranges, rebalancing, protocol and write

@@ -10,7 +10,7 @@
 namespace cairn::server {
 namespace {
 constexpr uint8_t kKeyspaceRowVersion = 1;
-constexpr uint8_t kConfirmationsMark = 0xc1;
+constexpr uint8_t kConfirmationsMark = 0xc1, kFormerPrefixesMark = 0xc2;
 
 // A setting that is stored as its name, which is empty if it is not set. Returns false if the name is unknown.
 bool setting_by_name(auto& io, auto& setting, auto parse) {
@@ -44,7 +44,7 @@ void fields(auto& io, Replication& r) {
 void fields(auto& io, KeyspaceRecord& r) {
   // Optional fields are positional, so a later one forces all earlier ones to be written.
   const bool has_confirmations = std::ranges::any_of(r.rules, &PrefixRule::is_confirmed);
-  const bool has_zones = has_confirmations || !r.leader_zones.empty();
+  const bool has_zones = has_confirmations || !r.former_prefixes.empty() || !r.leader_zones.empty();
   const bool has_limit = has_zones || r.limit != SizeLimit();
   const bool has_ranges_min = has_limit || r.ranges_min != 0;
   const bool has_times = has_ranges_min || r.window_ms != 0 || r.retention_ms != 0;
@@ -69,6 +69,7 @@ void fields(auto& io, KeyspaceRecord& r) {
   if (io.marked(kConfirmationsMark, has_confirmations)) {
     for (PrefixRule& rule : r.rules) io(as_fixed(rule.is_confirmed));
   }
+  if (io.marked(kFormerPrefixesMark, !r.former_prefixes.empty())) io(r.former_prefixes);
   io.ignore_rest();
 }
 std::string KeyspaceRecord::encode() const { return to_bytes(*this); }

@@ -85,6 +85,10 @@ struct KeyspaceRecord {
   // The zones in which its leaders belong, in the order of preference.
   std::vector<std::string> leader_zones = {};
 
+  // The prefixes of rules that it has lost. Its ranges keep refusing their keys. Otherwise a node that has missed the
+  // move would write them here, where no other node looks.
+  std::vector<std::string> former_prefixes = {};
+
   std::string encode() const;
   static std::optional<KeyspaceRecord> decode(std::string_view bytes);
   friend bool operator==(const KeyspaceRecord&, const KeyspaceRecord&) = default;

@@ -51,8 +51,8 @@ struct Request {
     // `text` is an encoded KeyspaceRecord. The keyspace with its name gets its number, or a free one if that is 0.
     kRenumberKeyspace,
     kConfirmPrefixes,  // The same `text` names the keyspace whose rules the operator confirms.
-    // As kBeginKeyMove, for a conversion that only removes the rules which the order's keyspace lists.
-    kRemovePrefixes,
+    // As kBeginKeyMove. The existing keyspace with the order's name takes the prefixes of the order's rules.
+    kMovePrefixes,
   };
   Kind kind = Kind::kCarriedOut;
   RangeId range = {};
@@ -89,7 +89,7 @@ struct Request {
       *number = in.varint();
     }
     if (!in.at_end()) r.text = in.bytes();
-    return in.ok() && r.kind <= Kind::kRemovePrefixes ? std::optional(r) : std::nullopt;
+    return in.ok() && r.kind <= Kind::kMovePrefixes ? std::optional(r) : std::nullopt;
   }
 };
 

@@ -42,12 +42,13 @@ std::map<KeyspaceId, uint64_t> metadata_fingerprints(const Directory& directory,
     for (const PrefixRule& rule : record.rules) given_away[rule.from](id.value, rule.prefix, rule.state);
   }
   std::map<KeyspaceId, std::string> imports = directory.imports();
+  const KeyMoves& moves = directory.key_moves();
   std::map<KeyspaceId, uint64_t> fingerprints;
   for (const auto& [id, zone] : standbys) {
     KeyspaceRecord record = directory.keyspace(id);
     record.leader_zones.clear();
     FieldWriter metadata;
-    metadata(record.encode(), given_away[id].out, imports[id], directory.key_moves().is_unfinished(id),
+    metadata(record.encode(), given_away[id].out, imports[id], moves.is_unfinished(id) || moves.is_receiving(id),
              directory.indexes(id).record.version, directory.feed(id));
     fingerprints[id] = hash64(metadata.out);
   }

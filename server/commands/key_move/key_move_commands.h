@@ -51,7 +51,7 @@ struct KeyMoveReply {
   static std::optional<KeyMoveReply> decode(std::string_view bytes);
 };
 
-// The first argument of the two commands that write. The second one has the operations.
+// The first argument of the two commands that write. The second one has the operations, and a KeyMoveClaim may follow.
 struct KeyMoveWrite {
   uint64_t generation = 0;  // The generation that the range must have.
   uint64_t import = 0;      // The value that RowView::import must have.
@@ -60,10 +60,28 @@ struct KeyMoveWrite {
   std::string encode() const;
 };
 
+// A live target has no fence of an import that would refuse the delayed writes of an earlier epoch. So each of its
+// ranges stores in a row which epoch may write. A flush deletes that row together with the copy, which the job notices.
+struct KeyMoveClaim {
+  enum class Use : uint8_t {
+    kBegin,     // Takes the range from all earlier epochs, for a new copy.
+    kContinue,  // The same, but only if the range still has the copy of `first_epoch`.
+    kHeld,      // The range must have this claim.
+    kOldRows,   // The write deletes old rows of the source. No later job may have claimed the range.
+  };
+  Use use = Use::kHeld;
+  uint64_t move = 0, epoch = 0, first_epoch = 0;
+
+  std::string encode() const;
+};
+inline constexpr std::string_view kKeyMoveClaimLost = "TRYAGAIN the target was flushed, and has lost the copied rows";
+inline constexpr std::string_view kTargetWithoutMarks =
+    "ERR the target has a range in the format of the first release, which cannot take the rows of other ranges";
+
 extern const CommandSpec kKeyMoveReadCommand;  // The replica answers it, with a KeyMoveReply as a bulk string.
 extern const CommandSpec kKeyMovePutCommand;   // Applies operations to a range of the target.
-// Deletes rows of keys that a prefix rule gives to another keyspace. Without operations it only checks its first
-// argument, which also works on a full disk.
+// Deletes rows of keys that a prefix rule gives to another keyspace. Without operations it only checks its other
+// arguments and stores the claim, which also works on a full disk.
 extern const CommandSpec kKeyMoveDeleteCommand;
 
 inline bool is_key_move_write(const CommandSpec& spec) {

@@ -26,7 +26,7 @@ namespace {
 // Chooses the keyspace again by the current prefix rules, which this node may not have known when the command arrived.
 // If they assign its keys to different keyspaces, it stays unchanged and the leader refuses it.
 CommandCall reroute_by_prefix_rules(CommandCall call, const KeyspaceChoices& choices) {
-  if (choices.rules.empty() || call.spec->place == CommandPlace::kHome) return call;
+  if (!choices.has_moved_prefixes() || call.spec->place == CommandPlace::kHome) return call;
   std::optional<KeyspaceId> taker;
   bool together = true;
   for_each_key(*call.spec, call.argv, [&](std::string_view key) {
@@ -39,6 +39,12 @@ CommandCall reroute_by_prefix_rules(CommandCall call, const KeyspaceChoices& cho
       unsupported_consistency_error(consensus::protocol_of(*taker), call.target.consistency).empty())
     call.place = {*taker, call.place.slot, call.place.database};
   return call;
+}
+
+std::string reply_for_deleted_keyspace(const RangeRouter& router, uint32_t level, const CommandCall& call) {
+  return follows_conversion(router, level, *call.spec, call.place, call.target)
+             ? sent_back_reply(call)
+             : std::string(router.deleted_keyspace_error(call.place.keyspace));
 }
 
 // A large command is in memory about four times on its way into the log.
@@ -158,7 +164,7 @@ CommandRouter::Admission CommandRouter::admit_queue_or_refuse(CommandCall& call,
   }
   if (is_placeholder_keyspace(keyspace)) return Admission::kGoesOn;
   if (!is_default(keyspace) && range_router_.is_keyspace_deleted(keyspace)) {
-    reply.raw(range_router_.deleted_keyspace_error(keyspace));
+    reply.raw(reply_for_deleted_keyspace(range_router_, level(), call));
     return Admission::kRefused;
   }
   if (route == Way::kConvergent) {
@@ -230,7 +236,7 @@ bool CommandRouter::retry_unrouted_command(const CommandCall& waited, Instant de
   if (range_router_.try_return_to_session(OwnedCommand(waited), /*has_moved=*/true)) return true;
   const CommandCall call = reroute_by_prefix_rules(waited, hub_.keyspaces);
   if (range_router_.is_keyspace_deleted(call.place.keyspace)) {
-    range_router_.deliver(call.target, range_router_.deleted_keyspace_error(call.place.keyspace));
+    range_router_.deliver(call.target, reply_for_deleted_keyspace(range_router_, level(), call));
     return true;
   }
   if (call.spec->place == CommandPlace::kEverywhere || call.spec->place == CommandPlace::kWalk) {

@@ -91,8 +91,8 @@ void DatabaseCommands::list(const CommandCall& call, DatabaseZero database, Scan
                             std::function<void(int64_t)> count_default) {
   std::vector<KeyspaceId> keyspaces = database.keyspaces_of_pattern(pattern_of_listing(*call.spec, call.argv));
   // The ranges of `default` know how many keys they have, unless a move has left some of them in two keyspaces.
-  const std::optional<KeyMove>& move = node_.directory.key_moves().running;
-  const bool has_copies = move && (is_default(move->target) || (is_default(move->source) && move->has_switched()));
+  const KeyMoves& moves = node_.directory.key_moves();
+  const bool has_copies = moves.is_receiving({}) || (moves.is_source({}) && moves.running->has_switched());
   const bool adds_default = call.spec->form == CommandForm::kKeyCount && !has_copies;
   if (adds_default) std::erase(keyspaces, KeyspaceId());
   auto ended = [this, adds_default, switches = database.switches, done = std::move(done),

@@ -14,6 +14,7 @@
 #include "server/commands/series/search/plot.h"
 #include "server/commands/series/search/search_reply.h"
 #include "server/coordination/indexes/search_command_runner.h"
+#include "server/coordination/transactions/transaction_step_sender.h"
 #include "server/resp/messages.h"
 #include "server/routing/range_broadcast.h"
 #include "server/routing/range_walk.h"
@@ -58,14 +59,8 @@ class TimeSeriesCommandRunner::Searching : public std::enable_shared_from_this<S
     for (const KeyspaceChoices::Rule& rule : choices_.rules) {
       const KeyspaceId taker = choices_.keyspace_of(selected_, rule.prefix);
       if (!consensus::is_convergent(taker)) keyspaces_.insert(taker);
-      given_prefixes_[rule.from].push_back(rule.prefix);
     }
-    // The ranges also refuse the prefix of a pending rule, but it has no keys.
-    for (const auto& [id, record] : owner.node_.directory.keyspaces()) {
-      for (const PrefixRule& rule : record.rules) {
-        if (!rule.active()) given_prefixes_[rule.from].push_back(rule.prefix);
-      }
-    }
+    for (const KeyspaceId keyspace : keyspaces_) given_prefixes_[keyspace] = known_fences_of(owner.node_, keyspace);
   }
 
   void ask_next_keyspace() {

@@ -131,7 +131,7 @@ void KeyCopy::begin_step(Part& part, KeyMoveRead::Kind kind) {
   const uint64_t probe_bytes = (page_bytes * kCopyStepsMax / parts_.size()) + 1;
   part.is_busy = true;
   part.kind = kind;
-  ranges_.read(part.range,
+  ranges_.read(KeyMoveRanges::Side::kSource, part.range,
                {.kind = kind,
                 .generation = part.generation,
                 .bytes_max = part.is_probing ? probe_bytes : page_bytes,
@@ -195,10 +195,9 @@ void KeyCopy::end_step(Part& part, std::string error) {
   if (part.kind == part.failing_kind) part.error = std::move(error);
   if (part.error.starts_with("MISCONF") && now >= part.failing_since + kFullDiskPatience)
     stop_ = {KeyMoveReport::Event::kFailed, "a disk is full: " + part.error};
-  if (part.error.starts_with(kKeyUnderRemovedRule)) {
-    stop_ = {KeyMoveReport::Event::kFailed,
-             part.error.substr(part.error.find(' ') + 1) + ", and only a rule without keys can be removed"};
-  }
+  if (part.error == kKeyMoveClaimLost) stop_ = {KeyMoveReport::Event::kChangesLost, "the target was flushed"};
+  if (part.error == kTargetWithoutMarks)
+    stop_ = {KeyMoveReport::Event::kFailed, part.error.substr(part.error.find(' ') + 1)};
   if (part.error.starts_with("CROSSSLOT")) {
     stop_ = {KeyMoveReport::Event::kFailed,
              part.error.substr(part.error.find(' ') + 1) +

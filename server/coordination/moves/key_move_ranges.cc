@@ -7,11 +7,10 @@
 
 #include "server/call/internal_commands.h"
 #include "server/call/outcome.h"
-#include "server/cluster/planner/key_move_grants.h"
 #include "server/cluster/state/node_state.h"
+#include "server/commands/import.h"
 #include "server/commands/key_move/moved_rows.h"
 #include "server/commands/key_move/moved_series.h"
-#include "server/commands/rows/row_format.h"
 #include "server/replica/commit/ack_gate.h"
 #include "server/resp/messages.h"
 #include "server/routing/range_router.h"
@@ -19,24 +18,18 @@
 #include "sharding/slot.h"
 
 namespace cairn::server {
-namespace {
-// A key whose meta row cannot be read exists too.
-bool writes_existing_key(const storage::Op& op, uint64_t now_ms) {
-  if (op.kind != storage::OpKind::kPut || !sharding::is_meta_row(op.key)) return false;
-  MetaRow meta;
-  return !decode_meta_row(op.value, meta) || !meta.is_due(now_ms);
-}
-}  // namespace
 
 KeyMoveRanges::KeyMoveRanges(const DataPlanePart& part, RangeRouter& router, const KeyMove& move)
     : DataPlanePart(part),
       router_(router),
+      has_live_target_(move.has_live_target()),
       serial_(move.serial),
-      import_(move.import()),
+      epoch_(move.epoch),
+      import_(has_live_target_ ? 0 : move.import()),
+      first_epoch_(move.first_epoch),
       source_(move.source),
       target_(move.target),
-      prefixes_(move.prefixes),
-      given_up_(prefixes_given_up(move, node_.directory.keyspace(move.source))) {}
+      prefixes_(move.prefixes) {}
 
 bool KeyMoveRanges::has_newest_order(RangeId range, const KeyMoveReply& reply) const {
   const sharding::RangeDescriptor* row = node_.directory.find_range(range);
@@ -54,8 +47,8 @@ void KeyMoveRanges::send(const CommandSpec& spec, KeyspaceId keyspace, RangeId r
 }
 
 // NOLINTBEGIN(clang-analyzer-cplusplus.NewDeleteLeaks): the analyzer does not see that a std::function frees its target
-void KeyMoveRanges::send_all(const CommandSpec& spec, KeyspaceId keyspace, const std::vector<Write>& writes,
-                             WriteDone done) {
+void KeyMoveRanges::send_all(const CommandSpec& spec, Side side, const std::vector<Write>& writes,
+                             KeyMoveClaim::Use use, WriteDone done) {
   if (writes.empty()) return loop_.run_later(life_.guard([done = std::move(done)] { done({}); }));
   struct Replies {
     size_t awaited;
@@ -63,9 +56,11 @@ void KeyMoveRanges::send_all(const CommandSpec& spec, KeyspaceId keyspace, const
     std::string error = {};
   };
   const auto replies = std::make_shared<Replies>(writes.size(), std::move(done));
+  const bool has_claim = side == Side::kTarget ? has_live_target_ : node_.level() >= kRuleUpkeepLevel;
+  const std::string claim = KeyMoveClaim{use, serial_, epoch_, first_epoch_}.encode();
   for (const Write& write : writes) {
-    const std::array<std::string_view, 2> arguments{write.header, write.operations};
-    send(spec, keyspace, write.range, arguments, [replies](const std::string& reply) {
+    const std::array<std::string_view, 3> arguments{write.header, write.operations, claim};
+    send(spec, keyspace_of(side), write.range, Argv(arguments).first(has_claim ? 3 : 2), [replies](const std::string& reply) {
       if (reply.starts_with('-') && (replies->error.empty() || outweighs(reply, replies->error)))
         replies->error = reply;
       if (--replies->awaited == 0) replies->done(replies->error);
@@ -73,14 +68,14 @@ void KeyMoveRanges::send_all(const CommandSpec& spec, KeyspaceId keyspace, const
   }
 }
 
-void KeyMoveRanges::read(RangeId range, KeyMoveRead request, ReadDone done) {
+void KeyMoveRanges::read(Side side, RangeId range, KeyMoveRead request, ReadDone done) {
   request.move = serial_;
   request.prefixes = prefixes_;
   if (request.bytes_max == 0) request.bytes_max = node_.options.key_move_page_bytes;
   request.needs_same_term = (request.kind == KeyMoveRead::Kind::kChanges || request.kind == KeyMoveRead::Kind::kRows) &&
                             node_.gate(source_).mode == Durability::kMemory;
   const std::string encoded = request.encode();
-  send(kKeyMoveReadCommand, source_, range, std::array<std::string_view, 1>{encoded},
+  send(kKeyMoveReadCommand, keyspace_of(side), range, std::array<std::string_view, 1>{encoded},
        [done = std::move(done)](const std::string& reply) {
          std::optional<KeyMoveReply> answer = decode_bulk<KeyMoveReply>(reply);
          answer ? done(std::move(*answer)) : done(error_in(reply));
@@ -88,20 +83,21 @@ void KeyMoveRanges::read(RangeId range, KeyMoveRead request, ReadDone done) {
 }
 // NOLINTEND(clang-analyzer-cplusplus.NewDeleteLeaks)
 
-void KeyMoveRanges::survey_source(std::function<void(Result<std::vector<RangeStatus>>)> done) {
+void KeyMoveRanges::survey(Side side, std::function<void(Result<std::vector<RangeStatus>>)> done) {
   struct Survey {
     size_t awaited;
     std::function<void(Result<std::vector<RangeStatus>>)> done;
     std::vector<RangeStatus> ranges = {};
     std::optional<Error> error = {};
   };
-  const auto survey = std::make_shared<Survey>(node_.directory.range_map().spans(source_).size(), std::move(done));
-  for (const sharding::RangeMap::Span& span : node_.directory.range_map().spans(source_)) {
+  const auto spans = node_.directory.range_map().spans(keyspace_of(side));
+  const auto survey = std::make_shared<Survey>(spans.size(), std::move(done));
+  for (const sharding::RangeMap::Span& span : spans) {
     survey->ranges.push_back({span.range, span.generation, {}});
-    read(span.range, {.generation = span.generation},
+    read(side, span.range, {.generation = span.generation},
          [survey, at = survey->ranges.size() - 1](Result<KeyMoveReply> reply) {
            if (reply && reply->is_lost)
-             reply = Error{ErrorCode::kUnavailable, "a range of the source has split or merged"};
+             reply = Error{ErrorCode::kUnavailable, "a range has split or merged"};
            if (reply) survey->ranges[at].reply = std::move(*reply);
            if (!reply) survey->error = reply.error();
            if (--survey->awaited == 0)
@@ -110,11 +106,12 @@ void KeyMoveRanges::survey_source(std::function<void(Result<std::vector<RangeSta
   }
 }
 
-void KeyMoveRanges::delete_from_source(RangeId range, uint64_t generation, std::string_view operations,
-                                       WriteDone done) {
+void KeyMoveRanges::delete_rows(Side side, RangeId range, uint64_t generation, std::string_view operations,
+                                WriteDone done) {
   std::vector<Write> writes;
   if (!operations.empty()) writes.push_back({range, KeyMoveWrite{generation}.encode(), std::string(operations)});
-  send_all(kKeyMoveDeleteCommand, source_, writes, std::move(done));
+  const auto use = side == Side::kSource ? KeyMoveClaim::Use::kOldRows : KeyMoveClaim::Use::kHeld;
+  send_all(kKeyMoveDeleteCommand, side, writes, use, std::move(done));
 }
 
 void KeyMoveRanges::write_to_target(const KeyMoveReply& changes, KeyspaceId rows_id, WriteDone done) {
@@ -126,24 +123,20 @@ void KeyMoveRanges::write_to_target(const KeyMoveReply& changes, KeyspaceId rows
   const uint64_t now_ms = loop_.wall_ms();
   std::string scratch;
   SeriesPairs separated;
-  std::string refusal;
+  const KeyspaceId layout = is_default(target_) && node_.directory.whole() ? KeyspaceId{kWholeKeyspace} : target_;
   const auto take = [&](const storage::Op& op, std::string_view key, uint16_t slot) {
-    const auto begins_key = [key](const std::string& prefix) { return key.starts_with(prefix); };
-    if (std::ranges::any_of(given_up_, begins_key) && writes_existing_key(op, now_ms))
-      refusal = error_reply(fmt::format("{} the key {} has the prefix", kKeyUnderRemovedRule, sharding::quoted(key)));
     batches[map.locate({target_, slot}, key).value_or(RangeId())].add(
         with_series_deadline(op, retention, now_ms, scratch));
-    for (std::string& partner : series_separated_from(op, key, prefixes_, target_))
+    for (std::string& partner : series_separated_from(op, key, prefixes_, layout))
       separated.emplace_back(key, std::move(partner));
   };
   translate_operations(changes.operations, rows_id, changes.version_counter, target_, take);
-  if (!refusal.empty()) return loop_.run_later(life_.guard([refusal, done = std::move(done)] { done(refusal); }));
   std::vector<Write> writes;
   for (auto& [range, batch] : batches) {
     const KeyMoveWrite header{node_.directory.find_range(range)->generation, import_, changes.version_counter};
     writes.push_back({range, header.encode(), batch.take()});
   }
-  send_all(kKeyMovePutCommand, target_, writes,
+  send_all(kKeyMovePutCommand, Side::kTarget, writes, KeyMoveClaim::Use::kHeld,
            [this, separated = std::move(separated), done = std::move(done)](const std::string& error) {
              error.empty() ? fail_if_any_are_linked(separated, done) : done(error);
            });
@@ -171,18 +164,32 @@ void KeyMoveRanges::fail_if_any_are_linked(SeriesPairs pairs, WriteDone done) {
               });
 }
 
-void KeyMoveRanges::probe_target(bool has_switched, WriteDone done) {
+void KeyMoveRanges::send_to_all_targets(uint64_t import, KeyMoveClaim::Use use, WriteDone done) {
   std::vector<Write> writes;
   for (const sharding::RangeMap::Span& span : node_.directory.range_map().spans(target_))
-    writes.push_back({span.range, KeyMoveWrite{span.generation, has_switched ? 0 : import_}.encode()});
-  send_all(kKeyMoveDeleteCommand, target_, writes, std::move(done));
+    writes.push_back({span.range, KeyMoveWrite{span.generation, import}.encode()});
+  send_all(kKeyMoveDeleteCommand, Side::kTarget, writes, use, std::move(done));
 }
 
-void KeyMoveRanges::clear_target(WriteDone done) {
+void KeyMoveRanges::probe_target(WriteDone done) {
+  send_to_all_targets(import_, KeyMoveClaim::Use::kContinue, std::move(done));
+}
+
+void KeyMoveRanges::probe_opened_target(WriteDone done) {
+  if (!has_live_target_) return send_to_all_targets(0, {}, std::move(done));
+  survey(Side::kTarget, [done = std::move(done)](const Result<std::vector<RangeStatus>>& all) {
+    const auto is_fenced = [](const RangeStatus& range) { return range.reply.is_fenced; };
+    done(all && std::ranges::none_of(*all, is_fenced) ? "" : error_reply(kOtherImport));
+  });
+}
+
+void KeyMoveRanges::begin_new_copy(WriteDone done) {
+  first_epoch_ = epoch_;
+  if (has_live_target_) return send_to_all_targets(0, KeyMoveClaim::Use::kBegin, std::move(done));
   std::vector<Write> writes;
   for (const sharding::RangeMap::Span& span : node_.directory.range_map().spans(target_))
     writes.push_back({span.range, std::to_string(span.generation), std::to_string(import_)});
-  send_all(kFlushGenerationCommand, target_, writes, std::move(done));
+  send_all(kFlushGenerationCommand, Side::kTarget, writes, {}, std::move(done));
 }
 
 }  // namespace cairn::server

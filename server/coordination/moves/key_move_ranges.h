@@ -14,8 +14,6 @@ namespace cairn::server {
 
 class RangeRouter;
 
-inline constexpr std::string_view kKeyUnderRemovedRule = "INUSE";
-
 // One object serves one epoch of a job. No callback runs inside the call that it was given to, or after the object is
 // destroyed. Thread safety: on the range loop.
 class KeyMoveRanges : public DataPlanePart {
@@ -31,22 +29,24 @@ class KeyMoveRanges : public DataPlanePart {
 
   KeyMoveRanges(const DataPlanePart& part, RangeRouter& router, const KeyMove& move);
 
-  // Reads from a range of the source. The fields that are the same for the whole job are filled in here, and
-  // so is a `bytes_max` of 0.
-  void read(RangeId range, KeyMoveRead request, ReadDone done);
-  // Asks all ranges of the source for their status. The result is in the order of their keys.
-  void survey_source(std::function<void(Result<std::vector<RangeStatus>>)> done);
-  void delete_from_source(RangeId range, uint64_t generation, std::string_view operations, WriteDone done);
+  enum class Side : uint8_t { kSource, kTarget };
+  // The fields that are the same for the whole job are filled in here, and so is a `bytes_max` of 0.
+  void read(Side side, RangeId range, KeyMoveRead request, ReadDone done);
+  // Asks all ranges of the keyspace for their status. The result is in the order of their keys.
+  void survey(Side side, std::function<void(Result<std::vector<RangeStatus>>)> done);
+  // Requires for the target: it is live, and this epoch has claimed it.
+  void delete_rows(Side side, RangeId range, uint64_t generation, std::string_view operations, WriteDone done);
 
   // Applies the operations of `changes`, which have come from the source, to the ranges of the target. The error is
-  // CROSSSLOT if they have a downsampling rule that would not survive the move, and kKeyUnderRemovedRule if they
-  // have a key with a prefix that the job gives up.
+  // CROSSSLOT if they have a downsampling rule that would not survive the move.
   void write_to_target(const KeyMoveReply& changes, KeyspaceId rows_id, WriteDone done);
-  // Succeeds if the leaders of all ranges of the target know this epoch, or after the switch, if they serve clients.
-  void probe_target(bool has_switched, WriteDone done);
-  void clear_target(WriteDone done);
+  // Succeeds if all ranges of the target take only the writes of this epoch, and a live one still has the copy.
+  void probe_target(WriteDone done);
+  void probe_opened_target(WriteDone done);  // Succeeds if all ranges of the target serve the keys.
+  // Takes all ranges of the target for a new copy. That empties a new target, but deletes nothing of a live one.
+  void begin_new_copy(WriteDone done);
 
-  // Whether the source has applied the newest order of the system range, as far as this node knows that.
+  // Whether the range has applied the newest order of the system range, as far as this node knows that.
   bool has_newest_order(RangeId range, const KeyMoveReply& reply) const;
   const Lifetime& life() const { return life_; }
 
@@ -59,12 +59,17 @@ class KeyMoveRanges : public DataPlanePart {
   void fail_if_any_are_linked(SeriesPairs pairs, WriteDone done);
   void send(const CommandSpec& spec, KeyspaceId keyspace, RangeId range, Argv arguments,
             std::function<void(const std::string&)> done);
-  void send_all(const CommandSpec& spec, KeyspaceId keyspace, const std::vector<Write>& writes, WriteDone done);
+  void send_all(const CommandSpec& spec, Side side, const std::vector<Write>& writes, KeyMoveClaim::Use use,
+                WriteDone done);
+  void send_to_all_targets(uint64_t import, KeyMoveClaim::Use use, WriteDone done);
+  KeyspaceId keyspace_of(Side side) const { return side == Side::kSource ? source_ : target_; }
 
   RangeRouter& router_;
-  const uint64_t serial_, import_;
+  const bool has_live_target_;
+  const uint64_t serial_, epoch_, import_;
+  uint64_t first_epoch_;
   const KeyspaceId source_, target_;
-  const std::vector<std::string> prefixes_, given_up_;
+  const std::vector<std::string> prefixes_;
   const Lifetime life_;
 };
 

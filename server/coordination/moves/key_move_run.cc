@@ -20,6 +20,15 @@ constexpr Duration kLagReportDelay = kSecond;  // A leader's report of the stand
 constexpr uint64_t kSlowRoundsMax = 10, kPausesForAllNodes = 3;
 constexpr uint64_t kPercentWhenCopied = 70, kPercentWhenChecked = 80;
 
+// Whether rules had given all the moving prefixes from the target to the source.
+bool has_refused_before(const Directory& directory, const KeyMove& move) {
+  return std::ranges::all_of(move.prefixes, [&](const std::string& prefix) {
+    return std::ranges::any_of(directory.keyspace(move.source).rules, [&](const PrefixRule& rule) {
+      return rule.prefix == prefix && rule.from == move.target;
+    });
+  });
+}
+
 Duration longest_pause(const KeyMove& move) { return move.max_pause_ms * kMillisecond; }
 Duration patience_with_slow_nodes(const KeyMove& move) { return longest_pause(move) / 4; }
 }  // namespace
@@ -51,8 +60,8 @@ void KeyMoveRun::update_progress() {
   if (copy_) progress_.parts = copy_->parts();
   if (stage_ == Stage::kCopying)
     progress_.percent = copy_->percent_of_rows() * kPercentWhenCopied / KeyMove::kAllPercent;
-  if (stage_ > Stage::kChecking) progress_.percent = kPercentWhenChecked;
-  if (deleter_)
+  if (stage_ > Stage::kChecking && stage_ != Stage::kUndoing) progress_.percent = kPercentWhenChecked;
+  if (stage_ == Stage::kCleaning)
     progress_.percent += deleter_->percent() * (KeyMove::kAllPercent - kPercentWhenChecked) / KeyMove::kAllPercent;
   const bool tells_obstacle = is_hindered() && loop_.now() >= obstacle_since_ + kTellObstacleAfter;
   progress_.waits_for = tells_obstacle ? obstacle_ : copy_ ? copy_->waits_for() : "";
@@ -75,13 +84,14 @@ void KeyMoveRun::begin_stage(const KeyMove& move) {
     wake_after(patience_with_slow_nodes(move));
   }
   if (move.stage == Stage::kFencing) copy_->copy_until_fenced();
-  if (move.stage == Stage::kCleaning) deleter_ = std::make_unique<OldRowDeleter>(ranges_, changed_);
+  if (move.stage == Stage::kCleaning) deleter_ = std::make_unique<OldRowDeleter>(ranges_, Side::kSource, false, changed_);
   if (move.holds_clients()) wake_after(longest_pause(move));
 }
 
 KeyMoveRun::Step KeyMoveRun::work_on_stage(const KeyMove& move) {
+  if (has_lost_copy_) return Outcome{Event::kChangesLost, "the target was flushed"};
   if (copy_ && !has_target_) {
-    if (!is_busy_) ranges_.probe_target(false, begin_request(has_target_));
+    if (!is_busy_) ranges_.probe_target(begin_request(has_target_));
     return std::nullopt;
   }
   switch (move.stage) {
@@ -94,6 +104,7 @@ KeyMoveRun::Step KeyMoveRun::work_on_stage(const KeyMove& move) {
     case Stage::kReopening: return reopen_source(move);
     case Stage::kOpening: return open_target(move);
     case Stage::kCleaning: return delete_old_rows(move);
+    case Stage::kUndoing: return clear_target(move);
   }
   return std::nullopt;
 }
@@ -101,22 +112,11 @@ KeyMoveRun::Step KeyMoveRun::work_on_stage(const KeyMove& move) {
 KeyMoveRun::Step KeyMoveRun::prepare(const KeyMove& move) {
   if (is_busy_) return std::nullopt;
   if (std::exchange(has_succeeded_, false)) return Outcome();
-  // A flush empties the caches of all clients, and the target of the first attempt is empty anyway.
-  if (!has_target_ && move.attempt == 1) {
-    ranges_.probe_target(false, begin_request(has_target_));
-    return std::nullopt;
-  }
-  if (!has_target_) {
-    ranges_.clear_target([this, done = begin_request(has_target_)](const std::string& error) {
-      has_late_flush_ = has_late_flush_ || is_indeterminate(outcome_of(error));
-      done(error);
-    });
-    return std::nullopt;
-  }
-  // A flush that is applied late would delete copied rows. Only a new epoch makes the target refuse it.
+  if (Step cleared = clear_target(move); !cleared || cleared->event != Event::kStageDone) return cleared;
+  // A flush or a claim that is applied late would undo or hide later ones. Only a new epoch makes the target refuse it.
   if (has_late_flush_) return Outcome{Event::kTakeOver, "the target has not answered"};
   is_busy_ = true;
-  ranges_.survey_source([this](const Result<std::vector<KeyMoveRanges::RangeStatus>>& all) {
+  ranges_.survey(Side::kSource, [this](const Result<std::vector<KeyMoveRanges::RangeStatus>>& all) {
     is_busy_ = false;
     if (!all) return wait_and_retry(all.error().message);
     progress_.parts.clear();
@@ -132,6 +132,33 @@ KeyMoveRun::Step KeyMoveRun::prepare(const KeyMove& move) {
   return std::nullopt;
 }
 
+// Takes the target for this epoch, and rids it of an earlier copy.
+KeyMoveRun::Step KeyMoveRun::clear_target(const KeyMove& move) {
+  if (is_busy_) return std::nullopt;
+  const bool is_first_copy = move.attempt == 1 && move.stage == Stage::kPreparing;
+  // A flush empties the caches of all clients, and a new target is empty at first anyway.
+  if (!has_target_ && is_first_copy && !move.has_live_target()) {
+    ranges_.probe_target(begin_request(has_target_));
+    return std::nullopt;
+  }
+  if (!has_target_) {
+    ranges_.begin_new_copy([this, done = begin_request(has_target_)](const std::string& error) {
+      has_late_flush_ = has_late_flush_ || is_indeterminate(outcome_of(error));
+      done(error);
+    });
+    return std::nullopt;
+  }
+  if (!move.has_live_target()) return Outcome();
+  // Clients that have selected the target may have written such keys, unless it has refused them all along.
+  const bool only_looks = is_first_copy && !has_refused_before(node_.directory, move);
+  if (!deleter_) deleter_ = std::make_unique<OldRowDeleter>(ranges_, Side::kTarget, only_looks, changed_);
+  if (const std::optional<std::string>& key = deleter_->found_key())
+    return Outcome{Event::kFailed, fmt::format("the target has its own key {}", sharding::quoted(*key))};
+  if (deleter_->is_done()) return Outcome();
+  advance_deleter();
+  return std::nullopt;
+}
+
 KeyMoveRun::Step KeyMoveRun::check(const KeyMove& move) {
   if (!check_) check_ = std::make_unique<KeyCopyCheck>(ranges_, cuts_, *copy_, move, changed_);
   check_->advance();
@@ -144,7 +171,11 @@ KeyMoveRun::Step KeyMoveRun::check(const KeyMove& move) {
   }
   progress_.keys = (*result)->keys;
   const std::string& difference = (*result)->difference;
-  return difference.empty() ? Outcome() : Outcome{Event::kFailed, "the copy differs from the source: " + difference};
+  if (difference.empty()) return Outcome();
+  // A flush of a live target explains the difference, and only makes the copy begin again.
+  if (has_succeeded_) return Outcome{Event::kFailed, "the copy differs from the source: " + difference};
+  if (!is_busy_) ranges_.probe_target(begin_request(has_succeeded_));
+  return std::nullopt;
 }
 
 // A round copies what has changed up to its beginning. The round in the pause will take no longer than one before it.
@@ -184,6 +215,10 @@ KeyMoveRun::Step KeyMoveRun::pause(const KeyMove& move) {
     }
   } else if (!copy_->has_caught_up()) {
     missing = "the last changes were not copied in time";
+  } else if (move.has_live_target() && !has_succeeded_) {
+    // A later flush of the target does no harm, because no client can see the keys between now and the switch.
+    if (!is_busy_) ranges_.probe_target(begin_request(has_succeeded_));
+    missing = "the target has not answered in time";
   }
   const Instant deadline = pause_began_ + longest_pause(move);
   if (loop_.now() >= deadline) return Outcome{Event::kPauseExceeded, missing.empty() ? "it took too long" : missing};
@@ -194,7 +229,7 @@ KeyMoveRun::Step KeyMoveRun::pause(const KeyMove& move) {
 KeyMoveRun::Step KeyMoveRun::reopen_source(const KeyMove& move) {
   if (has_succeeded_ || loop_.now() >= stage_began_ + longest_pause(move)) return Outcome();
   if (std::exchange(is_busy_, true)) return std::nullopt;
-  ranges_.survey_source([this](const Result<std::vector<KeyMoveRanges::RangeStatus>>& all) {
+  ranges_.survey(Side::kSource, [this](const Result<std::vector<KeyMoveRanges::RangeStatus>>& all) {
     is_busy_ = false;
     has_succeeded_ = all && std::ranges::all_of(*all, [this](const KeyMoveRanges::RangeStatus& range) {
                        return !range.reply.is_fenced && ranges_.has_newest_order(range.range, range.reply);
@@ -207,7 +242,7 @@ KeyMoveRun::Step KeyMoveRun::reopen_source(const KeyMove& move) {
 KeyMoveRun::Step KeyMoveRun::open_target(const KeyMove& move) {
   progress_.pause_ms = (loop_.now() - pause_began_) / kMillisecond;
   if (has_succeeded_ || loop_.now() >= stage_began_ + longest_pause(move)) return Outcome();
-  if (!is_busy_) ranges_.probe_target(true, begin_request(has_succeeded_));
+  if (!is_busy_) ranges_.probe_opened_target(begin_request(has_succeeded_));
   return std::nullopt;
 }
 
@@ -217,13 +252,16 @@ KeyMoveRun::Step KeyMoveRun::delete_old_rows(const KeyMove& move) {
     return waits_for_standby(move, deleted_at_) ? Step() : Step(Outcome());
   }
   if (waits_for_standby(move, stage_began_)) return std::nullopt;
-  if (std::string error = deleter_->take_error(); !error.empty()) {
-    wait_and_retry("the old rows cannot be deleted: " + error);
-    return std::nullopt;
-  }
   CAIRN_ASSERT_MSG(move.has_switched(), "a key move deletes rows before its switch");
-  deleter_->advance();
+  advance_deleter();
   return std::nullopt;
+}
+
+void KeyMoveRun::advance_deleter() {
+  const std::string error = deleter_->take_error();
+  if (error.empty()) return deleter_->advance();
+  if (error == kKeyMoveClaimLost) has_target_ = false;
+  wait_and_retry("the old rows cannot be deleted: " + error);
 }
 
 // A standby zone receives each range by itself, and may be promoted at any moment. So it must have the copy before the
@@ -250,8 +288,9 @@ KeyMoveRanges::WriteDone KeyMoveRun::begin_request(bool& succeeded) {
   is_busy_ = true;
   return [this, &succeeded, stage = stage_](const std::string& error) {
     is_busy_ = false;
-    if (error.contains(kOtherImport)) return wait_and_retry("a leader of the new keyspace does not know the job yet");
-    if (!error.empty()) return wait_and_retry("the new keyspace is not ready: " + error_in(error).message);
+    has_lost_copy_ = has_lost_copy_ || error.contains(kKeyMoveClaimLost);
+    if (error.contains(kOtherImport)) return wait_and_retry("a leader of the target does not know the job yet");
+    if (!error.empty()) return wait_and_retry("the target is not ready: " + error_in(error).message);
     succeeded = stage == stage_;
     changed_();
   };

@@ -27,6 +27,7 @@ class KeyMoveRun : DataPlanePart {
  private:
   using Event = KeyMoveReport::Event;
   using Stage = KeyMove::Stage;
+  using Side = KeyMoveRanges::Side;
   struct Outcome {
     Event event = Event::kStageDone;
     std::string reason = {};
@@ -36,12 +37,14 @@ class KeyMoveRun : DataPlanePart {
   void begin_stage(const KeyMove& move);
   Step work_on_stage(const KeyMove& move);
   Step prepare(const KeyMove& move);
+  Step clear_target(const KeyMove& move);
   Step check(const KeyMove& move);
   Step catch_up(const KeyMove& move);
   Step pause(const KeyMove& move);
   Step reopen_source(const KeyMove& move);
   Step open_target(const KeyMove& move);
   Step delete_old_rows(const KeyMove& move);
+  void advance_deleter();
   bool waits_for_standby(const KeyMove& move, Instant written_until);
 
   // Returns a callback for a request to the ranges. It sets `succeeded` if the request has no error.
@@ -62,7 +65,8 @@ class KeyMoveRun : DataPlanePart {
 
   bool is_busy_ = false;         // A request of this class is under way.
   bool has_target_ = false;      // The target takes only the writes of this epoch.
-  bool has_late_flush_ = false;  // A flush of the target may still be applied.
+  bool has_late_flush_ = false;  // The beginning of a new copy may still be applied in the target.
+  bool has_lost_copy_ = false;   // A live target was flushed.
   bool has_succeeded_ = false;   // The request that the stage needs has succeeded.
   Instant stage_began_ = 0, pause_began_ = 0, report_at_ = 0;
   Instant round_began_ = kNever;  // When the present round of catching up has begun.

@@ -64,7 +64,7 @@ void SystemRowStore::reload_settings_from_directory() {
   choices.holds_moving_keys = hub_.keyspaces.holds_moving_keys;
   choices.switches = moves.switches;
   choices.successors = moves.successors;
-  if (const std::optional<KeyMove>& move = moves.running; move && move->stage != KeyMove::Stage::kCleaning)
+  if (const std::optional<KeyMove>& move = moves.running; move && move->stage < KeyMove::Stage::kCleaning)
     choices.moving = {move->serial, move->source, move->target, move->prefixes};
   for (const auto& [id, record] : node_.directory.keyspaces()) {
     if (record.number != 0 && !moves.is_unfinished(id)) choices.by_number[record.number] = id;
@@ -72,6 +72,7 @@ void SystemRowStore::reload_settings_from_directory() {
     for (const PrefixRule& rule : record.rules) {
       if (rule.active()) choices.rules.push_back({rule.prefix, rule.from, id, rule.is_confirmed});
     }
+    for (const std::string& prefix : record.former_prefixes) choices.former_prefixes.emplace_back(id, prefix);
   }
   for (const auto& [id, known] : node_.directory.all_indexes()) {
     // Use the record, because the catalog omits failed indexes.

@@ -164,7 +164,7 @@ bool TransactionCoordinator::can_forward(const TransactionBatch& batch) const {
   if (batch.members.size() > kGroupMax && node_.level() < kPipelineRunsLevel) return false;
   const auto may_go = [](const PendingTransaction& one) { return one.may_forward && one.can_share_commit(); };
   bool has_one_keyspace = true;
-  if (!hub_.keyspaces.rules.empty())
+  if (hub_.keyspaces.has_moved_prefixes())
     batch.for_each_named_key(
         [&](std::string_view key) { has_one_keyspace &= hub_.keyspaces.stays_in(batch.keyspace(), key); });
   return !stopped_ && has_one_keyspace && std::ranges::all_of(batch.members, may_go) &&

@@ -111,6 +111,7 @@ TransactionEvaluator::TransactionEvaluator(std::vector<OwnedCommand> commands, F
   if (catalog != nullptr &&
       (catalog->has_index_with_scope(search::Scope::kGlobal) || catalog->has_index_with_scope(search::Scope::kAsync)))
     index_updater_.emplace(static_cast<RowView&>(*this));
+  if (index_updater_) rows_.keep_terms_in_own_keyspace();
 }
 
 // Returns the limit for the effects in one range.

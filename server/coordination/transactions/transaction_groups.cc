@@ -80,15 +80,24 @@ std::optional<uint64_t> sole_script_identity(const std::vector<TransactionBatch>
   return ScriptCall::parse(command.call(argv).argv).transform(&ScriptCall::program_identity_hash);
 }
 
-// The keyspace may have been converted since the commands were sent, or have given all their keys to another one. The
-// transactions of `default` follow the prefix rules anyway.
-KeyspaceId present_keyspace_of(const std::vector<TransactionBatch>& batches, const KeyspaceChoices& choices) {
+// The keyspace may have been converted since the commands were sent, or have given their keys to others. If those are
+// several, the transaction runs in `default`, whose transactions follow the prefix rules.
+KeyspaceId present_keyspace_of(const std::vector<TransactionBatch>& batches, const KeyspaceChoices& choices,
+                               CommandScope scope) {
   const KeyspaceId keyspace = choices.successor_of(batches.front().keyspace());
-  if (is_default(keyspace) || std::ranges::count(choices.rules, keyspace, &KeyspaceChoices::Rule::from) == 0)
-    return keyspace;
+  if (is_default(keyspace) || !choices.has_moved_prefixes()) return keyspace;
   std::set<KeyspaceId> takers;
-  for (const TransactionBatch& batch : batches)
-    batch.for_each_named_key([&](std::string_view key) { takers.insert(choices.keyspace_of({0, keyspace}, key)); });
+  bool is_of_database = true;
+  for (const TransactionBatch& batch : batches) {
+    // The other keys of a script that was sent after a SELECT are still here.
+    const auto runs_scripts = [](const auto& one) { return (one.command.spec()->flags & kRunsScripts) != 0; };
+    if (scope != CommandScope::kDatabaseZero && std::ranges::any_of(batch.members, runs_scripts)) return keyspace;
+    batch.for_each_named_key([&](std::string_view key) {
+      const KeyspaceId taker = *takers.insert(choices.keyspace_of({0, keyspace}, key)).first;
+      is_of_database = is_of_database && choices.database_zero->keyspace_of(key) == taker;
+    });
+  }
+  if (takers.size() > 1) return is_of_database ? KeyspaceId() : keyspace;
   return takers.size() == 1 && choices.database_zero->has_leader(*takers.begin()) ? *takers.begin() : keyspace;
 }
 
@@ -324,7 +333,10 @@ void TransactionGroups::begin_attempt_of(Group& group) {
   for (const TransactionBatch& batch : group.batches) {
     for (const PendingTransaction& member : batch.members) commands.push_back(member.command);
   }
-  const KeyspaceId keyspace = present_keyspace_of(group.batches, hub_.keyspaces);
+  const bool can_span = node_.level() >= kDatabaseZeroLevel;
+  CommandScope scope = can_span ? scope_of_commands(commands, *hub_.keyspaces.database_zero) : CommandScope::kOwnKeyspace;
+  const KeyspaceId keyspace = present_keyspace_of(group.batches, hub_.keyspaces, scope);
+  if (can_span && is_default(keyspace)) scope = CommandScope::kDatabaseZero;
   if (std::exchange(group.keyspace, keyspace) != keyspace) group.further_keys.clear();
   const auto script = listing_scripts_.empty() ? std::nullopt : sole_script_identity(group.batches);
   if (script && listing_scripts_.contains(*script))
@@ -351,9 +363,6 @@ void TransactionGroups::begin_attempt_of(Group& group) {
     if (!std::ranges::all_of(preparing.batches, [&](const auto& one) { return owner_.is_wanted(one); })) return false;
     return add_receipts_to_attempt(preparing);
   };
-  const CommandScope scope = node_.level() >= kDatabaseZeroLevel
-                                 ? scope_of_commands(commands, *hub_.keyspaces.database_zero)
-                                 : CommandScope::kOwnKeyspace;
   TransactionEvaluator::Facts facts = evaluator_settings_for(keyspace, scope);
   TransactionAttempt::Plan plan = make_attempt_plan(group, facts, scope);
   facts.lacks_old_rows = plan.overwrites;

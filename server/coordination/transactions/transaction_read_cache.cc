@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/key_place.h"
+#include "server/commands/index/index_rows.h"
 #include "server/commands/generic/scan.h"
 #include "server/commands/rows/row_class.h"
 #include "server/commands/rows/row_format.h"
@@ -128,6 +129,11 @@ Key& TransactionReadCache::find_or_add_key(std::string_view name) {
   std::string prefix = prefix_of_key(keyspace_, name);
   if (const auto known = by_prefix_.find(prefix); known != by_prefix_.end()) return *known->second;
   return add_key(std::move(prefix), name, keyspace_of(name));
+}
+
+KeyspaceId TransactionReadCache::keyspace_of(std::string_view key) const {
+  if (database_ == nullptr || (has_own_terms_ && key.starts_with(indexing::kTermKey))) return keyspace_;
+  return database_->keyspace_of(key);
 }
 
 // Its rows get another id than those of the evaluation, so that no command takes it for the key of that name.

@@ -82,9 +82,9 @@ class TransactionReadCache {
   Key& find_or_add_key(std::string_view name);
   // Adds a key that only stands for its range in that keyspace, wherever the prefix rules would send it.
   void add_stand_in(KeyspaceId keyspace, std::string_view name);
-  KeyspaceId keyspace_of(std::string_view key) const {
-    return database_ != nullptr ? database_->keyspace_of(key) : keyspace_;
-  }
+  KeyspaceId keyspace_of(std::string_view key) const;
+  // The keys that hold the terms of global indexes belong to the own keyspace, whatever the prefix rules say.
+  void keep_terms_in_own_keyspace() { has_own_terms_ = true; }
   // Returns the key that the row belongs to, and calls find_or_add_key() for it. Null: the row belongs to no key.
   Key* find_or_add_key_of_row(std::string_view row_key);
 
@@ -121,6 +121,7 @@ class TransactionReadCache {
 
   const KeyspaceId keyspace_;
   const DatabaseZero* const database_;
+  bool has_own_terms_ = false;
   const uint64_t rows_at_once_, pages_at_once_, page_rows_, read_ahead_from_;
   Keys keys_;
   // The same keys. Each row of a key is looked up several times, which in the tree took a tenth of a pipeline's time.

@@ -4,7 +4,7 @@
 
 #include <map>
 
-#include "server/cluster/planner/client_origins.h"
+#include "server/cluster/zones/client_origins.h"
 #include "server/cluster/wire/range_facts.h"
 #include "server/node/duties/loop_relief.h"
 #include "server/node/duties/node_part.h"

@@ -20,11 +20,6 @@ void ChangeLogMemory::add(std::weak_ptr<ChangeLog> log, LogIndex index, uint64_t
   budget_.reserve(reservation_, MemoryConsumer::kBackups, bytes_);
 }
 
-bool ChangeLog::is_fenced_by(std::span<const std::string> fenced) const {
-  return std::ranges::all_of(key_prefixes_,
-                             [&](const std::string& prefix) { return std::ranges::count(fenced, prefix) != 0; });
-}
-
 void ChangeLog::record(LogIndex index, std::string_view operations) {
   if (index <= complete_after_) return;
   storage::WriteBatch changes;

@@ -39,11 +39,9 @@ class ChangeLogMemory {
 class ChangeLog : public std::enable_shared_from_this<ChangeLog> {
  public:
   ChangeLog(uint64_t move, std::span<const std::string> key_prefixes, std::shared_ptr<ChangeLogMemory> memory)
-      : move_(move), key_prefixes_(std::from_range, key_prefixes), filter_(key_prefixes), memory_(std::move(memory)) {}
+      : move_(move), filter_(key_prefixes), memory_(std::move(memory)) {}
 
   uint64_t move() const { return move_; }
-  // Whether a range with these fenced prefixes refuses the moving keys.
-  bool is_fenced_by(std::span<const std::string> fenced) const;
   // Records operations that the replica has just applied. A large entry comes in several calls.
   void record(LogIndex index, std::string_view operations);
   void forget_up_to(LogIndex index);
@@ -59,7 +57,6 @@ class ChangeLog : public std::enable_shared_from_this<ChangeLog> {
     std::string operations;
   };
   const uint64_t move_;
-  const std::vector<std::string> key_prefixes_;
   const MovedRowFilter filter_;
   const std::shared_ptr<ChangeLogMemory> memory_;
   std::deque<Entry> entries_;  // Only those with changes, the oldest first.

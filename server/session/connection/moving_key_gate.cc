@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "server/commands/databases.h"
 #include "server/commands/keys.h"
 #include "sharding/slot.h"
 
@@ -13,7 +14,25 @@ bool MovingKeyGate::is_moving(const Selection& selected, std::string_view key) c
   const KeyspaceChoices::Moving& moving = *choices_.moving;
   const KeyspaceId keyspace = choices_.keyspace_of(selected, key);
   const auto begins_key = [key](const std::string& prefix) { return key.starts_with(prefix); };
-  return keyspace == moving.target || (keyspace == moving.source && std::ranges::any_of(moving.prefixes, begins_key));
+  return (keyspace == moving.target || keyspace == moving.source) && std::ranges::any_of(moving.prefixes, begins_key);
+}
+
+std::string MovingKeyGate::refusal_of_given_up_key(const Invocation& command) const {
+  std::string error;
+  if (choices_.former_prefixes.empty() || command.spec->place == CommandPlace::kHome) return error;
+  const Selection selected = client_.transaction.selected().value_or(client_.selected);
+  for_each_key(key_positions(*command.spec), command.argv, [&](std::string_view key) {
+    if (choices_.has_given_up(selected.keyspace, key))
+      error = "ERR the keys with this prefix have moved out of the selected keyspace; use them in database 0";
+  });
+  return error;
+}
+
+// Only a keyspace with a prefix rule can be renumbered. The operator's command ends only after all earlier leases.
+// An eventually consistent keyspace must work without a majority, so it is renumbered only while all nodes answer.
+bool MovingKeyGate::needs_current_number() const {
+  const Selection& selected = client_.selected;
+  return selected.number < kDatabases && choices_.database_zero->has_leader(selected.keyspace) && std::ranges::contains(choices_.rules, selected.keyspace, &KeyspaceChoices::Rule::to);
 }
 
 bool MovingKeyGate::uses_moving_key(const Selection& selected, const Invocation& command) const {

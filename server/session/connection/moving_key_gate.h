@@ -21,6 +21,10 @@ class MovingKeyGate {
   void follow_switches(const std::function<void(const Invocation&)>& queue);
   // Whether the command uses keys that move. Requires: it has its arity.
   bool concerns(const Invocation& command) const;
+  // Returns an error if the command names a key that the selected keyspace has given up. Requires: it has its arity.
+  std::string refusal_of_given_up_key(const Invocation& command) const;
+  // Whether the selected number may have left its keyspace, so that the node must know that its metadata are current.
+  bool needs_current_number() const;
   void note_admitted(bool is_concerned);
   // Whether an admitted command that may use such keys has no reply yet. `has_held`: one has yet to be sent.
   bool has_unanswered(bool has_held) const;

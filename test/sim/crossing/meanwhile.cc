@@ -35,6 +35,7 @@ constexpr auto kMeanwhiles = std::to_array<Meanwhile>({
     {"renames and listings", &rename_and_list, Meanwhile::kAddsKeys, 2},
     {"conversion", &convert_keyspace, Meanwhile::kReshapes | Meanwhile::kMovesRows, 5},
     {"prefix move", &move_prefix, Meanwhile::kReshapes, 2},
+    {"prefix return", &return_prefix, Meanwhile::kReshapes, 2},
 });
 }  // namespace
 

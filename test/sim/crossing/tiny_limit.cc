@@ -187,7 +187,7 @@ class TinyLimit {
     set_limit(60, is_volatile(policy_) ? EvictionPolicy::kAllKeysLru : policy_);
     cluster_.run_for(300 * kMillisecond);  // The nodes learn who listens after a restart.
     const auto listener = stage_.connect(stage_.number());
-    listener->require({"SUBSCRIBE", fmt::format("__keyevent@{}__:evicted", stage_.number())});
+    listener->require({"SUBSCRIBE", fmt::format("__keyevent@{}__:evicted", stage_.by_rule() ? 0 : stage_.number())});
     const auto counter = [&](uint64_t number) { return stage_.key_with_tag(number % kLimitedCounters, "counter"); };
     const std::array clients{stage_.connect(stage_.number()), stage_.connect(stage_.number())};
     std::map<std::string, int64_t> lives;

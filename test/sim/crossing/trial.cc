@@ -285,7 +285,7 @@ bool Trial::watch(Line& line, const Commands& unit, const Manner& manner) {
   const Command swap({"SWAPDB", std::to_string(stage_.number()), std::to_string(Stage::kSpareDatabase)});
   const bool swaps = stage_.has_databases() && !stage_.stranger_has_rule() && !stage_.indexed() &&
                      !meanwhile_->has(Meanwhile::kAddsKeys) && stage_.random().chance(0.5) &&
-                     !choices_.is(kMeanwhile, "prefix move");
+                     !choices_.is(kMeanwhile, "prefix move") && !choices_.is(kMeanwhile, "prefix return");
   Line other{stage_.connect(selected_), stage_.connect_plain(stage_.plain_number())};
   const Allowance allowed = allowance();
   judge_.allow({.doubt = allowed.doubt, .anything = allowed.anything});

@@ -58,7 +58,7 @@ class Census final : public Activity {
   void count(SimClient& client) {
     const int64_t least = std::ssize(tools_.keys.lasting());
     tools_.requests.send(client, {"DBSIZE"}, Kind::kRead, [this, least](Outcome outcome, std::string_view reply) {
-      const int64_t size = number_in(reply), most = std::ssize(tools_.keys.named());
+      const int64_t size = number_in(reply), most = tools_.keys.count_max();
       if (outcome == Outcome::kOk && (size < least || size > most))
         tools_.requests.complain(fmt::format("DBSIZE answers {}, and not {} to {}", size, least, most),
                                  {"DBSIZE", "MSET"});

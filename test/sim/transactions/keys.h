@@ -24,6 +24,7 @@ class Keys {
   void note_lasting(const std::string& key) { lasting_.insert(key); }
 
   const std::set<std::string>& named() const { return named_; }      // no other key can exist
+  int64_t count_max() const { return std::ssize(named_) + (spread_ ? 1 : 0); }  // A fault writes a key into database 0.
   const std::set<std::string>& lasting() const { return lasting_; }  // they exist, and nobody deletes them
 
  private:

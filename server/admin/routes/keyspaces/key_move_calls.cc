@@ -14,6 +14,7 @@
 #include "server/cluster/state/key_move.h"
 #include "server/cluster/zones/two_zones.h"
 #include "server/commands/acl/user_table.h"
+#include "server/commands/rows/feed.h"
 #include "server/node/node_admin.h"
 #include "server/resp/messages.h"
 #include "server/session/users/users.h"
@@ -96,13 +97,15 @@ class KeyMoveConsequences {
         move_(move),
         source_(directory_.keyspace(move.source)),
         source_name_(is_default(move.source) ? "default" : source_.name),
-        target_(KeyspaceRecord::decode(move.settings).value_or(KeyspaceRecord())) {}
+        target_(KeyspaceRecord::decode(move.settings).value_or(directory_.keyspace(move.target))) {
+    if (is_default(move.target)) target_.name = "default";
+    if (is_default(move.target) && directory_.whole()) target_.sharding = Sharding::kWhole;
+  }
 
   std::vector<std::string> list() {
-    if (!prefixes_given_up(move_, source_).empty()) {
-      lines_.emplace_back(
-          "The job copies the keyspace, and fails if it finds a key with the prefix. Afterwards, such keys are stored "
-          "where they were before the rule.");
+    if (move_.has_live_target()) {
+      add_effects_of_handover();
+      add_weaker_guarantees();
     } else if (move_.is_conversion()) {
       add_effects_of_conversion();
     } else {
@@ -125,6 +128,26 @@ class KeyMoveConsequences {
   }
 
  private:
+  void add_effects_of_handover() {
+    lines_.push_back(fmt::format(
+        "Applications that use the keys in database 0 need no change. The keys get the consensus {}, the durability {} "
+        "and the eviction {}.",
+        to_string(target_.replication.protocol), to_string(target_.replication.gate.value_or(AckGate()).mode),
+        to_string(target_.limit.policy)));
+    if (source_.limit.max_bytes != 0 && target_.limit.max_bytes == 0)
+      lines_.emplace_back("The keys will have no size limit, so none of them is evicted.");
+    const auto moves = [this](const PrefixRule& rule) { return std::ranges::contains(move_.prefixes, rule.prefix); };
+    if (std::ranges::any_of(source_.rules, moves))
+      lines_.push_back(fmt::format("After SELECT {}, commands on these keys will get an error.", source_.number));
+    if (!source_.rules.empty() && std::ranges::all_of(source_.rules, moves)) {
+      lines_.push_back(fmt::format(
+          "Keyspace {0} will have no rule left. Unless it has other keys, delete it with `cairnd keyspace delete {0}`.",
+          source_name_));
+    }
+    if (Feed::decode(directory_.feed(move_.target)).is_on())
+      lines_.push_back(fmt::format("The feed of {} will report only the later changes of the keys.", target_.name));
+  }
+
   void add_effects_of_new_rule() {
     if (directory_.level() < kRuleUpkeepLevel) return add_effects_of_rule_before_upgrade();
     lines_.emplace_back(
@@ -241,19 +264,20 @@ class KeyMoveConsequences {
     for (const auto& span : directory_.range_map().spans(move_.source)) {
       if (const RangeFacts* facts = node_.range_facts(span.range)) bytes += facts->bytes;
     }
-    lines_.push_back(fmt::format("Until the job ends, each replica of the new keyspace needs {} {}, the size of {}.",
-                                 move_.is_conversion() ? "about" : "at most", size_text(bytes), source_name_));
+    lines_.push_back(fmt::format("Until the job ends, each replica of keyspace {} needs {} {} more, the size of {}.",
+                                 target_.name,                                  move_.is_conversion() ? "about" : "at most", size_text(bytes), source_name_));
   }
 
   void add_backups() {
-    lines_.emplace_back(directory_.level() >= kRuleUpkeepLevel
+    lines_.emplace_back(directory_.level() >= kRuleUpkeepLevel && !move_.has_live_target()
                             ? "Restores cannot begin while the job runs, nor backups and exports from its switch on."
                             : "Backups, restores and exports cannot begin while the job runs.");
-    if (BackupCatalog::of(directory_).good_ms() != 0)
-      lines_.push_back(
-          fmt::format("A backup follows the job. An earlier one can be restored into a new cluster, or here {}.",
-                      move_.is_conversion() ? fmt::format("with --keyspace {} --replace", target_.name)
-                                            : fmt::format("after keyspace {} is deleted", target_.name)));
+    if (BackupCatalog::of(directory_).good_ms() == 0) return;
+    if (move_.has_live_target()) return lines_.push_back("A backup follows the job.");
+    lines_.push_back(
+        fmt::format("A backup follows the job. An earlier one can be restored into a new cluster, or here {}.",
+                    move_.is_conversion() ? fmt::format("with --keyspace {} --replace", target_.name)
+                                          : fmt::format("after keyspace {} is deleted", target_.name)));
   }
 
   const NodeAdmin& node_;
@@ -261,7 +285,7 @@ class KeyMoveConsequences {
   const KeyMove& move_;
   const KeyspaceRecord& source_;
   const std::string source_name_;
-  const KeyspaceRecord target_;
+  KeyspaceRecord target_;
   std::vector<std::string> lines_;
 };
 
@@ -270,10 +294,10 @@ class KeyMoveConsequences {
 void begin_key_move(const AdminSources& sources, const KeyspaceRecord& wanted, KeyMoveKind kind,
                     const nlohmann::json& body, bool dry_run, const AdminDone& done) {
   NodeAdmin& node = *sources.node;
-  const KeyMoveOrder order{kind != KeyMoveKind::kPrefixMove, wanted.encode(),
+  const KeyMoveOrder order{kind == KeyMoveKind::kConversion, wanted.encode(),
                            body.value("max_pause_ms", KeyMove::kUsualPauseMs)};
   const Request request{
-      .kind = kind == KeyMoveKind::kRuleRemoval ? Request::Kind::kRemovePrefixes : Request::Kind::kBeginKeyMove,
+      .kind = kind == KeyMoveKind::kHandover ? Request::Kind::kMovePrefixes : Request::Kind::kBeginKeyMove,
       .serial = node.directory().key_moves().last_serial + 1,
       .text = order.encode()};
   // The answer describes the move, so this node plans it too.
@@ -289,11 +313,11 @@ void begin_key_move(const AdminSources& sources, const KeyspaceRecord& wanted, K
       });
 }
 
-void begin_removal_of_rules(const AdminSources& sources, const std::string& keyspace, const nlohmann::json& body,
+void begin_handover(const AdminSources& sources, const std::string& keyspace, const nlohmann::json& body,
                             bool dry_run, const AdminDone& done) {
   KeyspaceRecord wanted{.strategy = {}, .name = keyspace};
   for (const nlohmann::json& prefix : body.at("prefixes")) wanted.rules.push_back({prefix.get<std::string>()});
-  begin_key_move(sources, wanted, KeyMoveKind::kRuleRemoval, body, dry_run, done);
+  begin_key_move(sources, wanted, KeyMoveKind::kHandover, body, dry_run, done);
 }
 
 void renumber_keyspace(const AdminSources& sources, const std::string& keyspace, const nlohmann::json& body,

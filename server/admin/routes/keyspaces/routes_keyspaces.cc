@@ -68,6 +68,7 @@ json keyspace_facts_json(std::string_view name, const KeyspaceFacts& facts,
           {"prefixes", active},
           {"pending_prefixes", pending},
           {"unconfirmed_prefixes", unconfirmed},
+          {"former_prefixes", facts.chosen.former_prefixes},
           {"consensus", facts.consensus},
           {"sharding", to_string(facts.sharding)},
           {"replication_factor", facts.replication_factor},
@@ -499,7 +500,7 @@ void change_keyspace(const AdminSources& s, const std::string& name, const json&
     if (!body.contains("prefixes") || std::ranges::count(record.rules, rule.prefix, &PrefixRule::prefix) > 0) continue;
     return done(conflict_reply(
         fmt::format("the prefix {} is left out", sharding::quoted(rule.prefix)), "prefixes",
-        "Name the present prefixes and the new ones. `cairnd keyspace remove-prefix` removes a rule without keys."));
+        "Name the present prefixes and the new ones. `cairnd keyspace move-prefix` moves one elsewhere."));
   }
   std::make_shared<KeyspaceCall>(s, Request::Kind::kChangeKeyspace, std::move(record), dry_run, done)->start();
 }

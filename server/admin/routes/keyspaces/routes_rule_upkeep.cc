@@ -33,18 +33,18 @@ void add_rule_upkeep_routes(RouteTable& table, const AdminSources& sources) {
          confirm_prefixes(sources, *call->text("name"), is_dry_run(*call), done);
        }});
   table.push_back({.method = "POST",
-                   .path = "/v1/keyspaces/{name}/remove-prefixes",
-                   .id = "removePrefixes",
-                   .summary = "Removes prefix rules that have no keys",
+                   .path = "/v1/keyspaces/{name}/move-prefixes",
+                   .id = "movePrefixes",
+                   .summary = "Moves the keys with some prefixes into this keyspace",
                    .access = Access::kAdmin,
                    .parameters = {name, dry_run_parameter()},
-                   .body = "PrefixRemoval",
+                   .body = "PrefixMove",
                    .answers = {{200, kJson, "Grant", "What would happen"},
-                               {202, kJson, "Grant", "The job that removes the rules has begun"},
+                               {202, kJson, "Grant", "The job that moves the keys has begun"},
                                unknown,
                                refused},
                    .run = [&sources](const CallPointer& call, const AdminDone& done) {
-                     begin_removal_of_rules(sources, *call->text("name"), call->body, is_dry_run(*call), done);
+                     begin_handover(sources, *call->text("name"), call->body, is_dry_run(*call), done);
                    }});
 }
 

@@ -1,5 +1,5 @@
 // How a leader finds where its clients are, when a full loop yields, and how both are told and stored.
-#include "server/cluster/planner/client_origins.h"
+#include "server/cluster/zones/client_origins.h"
 
 #include <catch2/catch.hpp>
 

@@ -73,7 +73,7 @@ struct RuledCluster : test::TestCluster {
   }
   const KeyMoves& moves() const { return first_running().directory().key_moves(); }
   void begin_job(Request::Kind kind, const KeyspaceRecord& record) {
-    const KeyMoveOrder job{kind == Request::Kind::kRemovePrefixes, record.encode()};
+    const KeyMoveOrder job{false, record.encode()};
     REQUIRE_THAT(submit({.kind = kind, .serial = moves().last_serial + 1, .text = job.encode()}),
                  Catch::StartsWith("+"));
   }
@@ -84,6 +84,7 @@ struct RuledCluster : test::TestCluster {
   }
 
   const KeyspaceRecord pages{.strategy = {}, .name = "pages", .ranges = 1, .rules = {{"page:"}}};
+  const KeyspaceRecord way_back{.strategy = {}, .name = "default", .rules = {{"page:"}}};
 };
 
 TEST_CASE("a keyspace gets a number below 16 only if it asks for one") {
@@ -107,6 +108,7 @@ TEST_CASE("the status warns of a prefix rule in a database of applications, unti
   CHECK_THAT(renumber("orders", 5), Catch::Contains("belong to applications"));
   CHECK_THAT(renumber("orders", 20), Catch::Contains("taken has the number"));
   CHECK_THAT(renumber("taken", 0), Catch::Contains("only the numbers below 16"));
+  CHECK_THAT(renumber("plain", 0), Catch::Contains("has no prefix rule"));
   CHECK_THAT(renumber("default", 0), Catch::Contains("stays"));
   cluster.set_level(kOldestLevel);
   CHECK_THAT(renumber("orders", 0), Catch::Contains("needs level"));
@@ -162,49 +164,119 @@ TEST_CASE("a connection that has selected a number stays with it when its keyspa
   }
 }
 
-TEST_CASE("the old number of a keyspace takes writes at once, and a node that lags flushes nothing through it") {
+TEST_CASE("the old number of a keyspace takes writes at once, and a node that lags deletes nothing through it") {
   RuledCluster cluster;
   KeyspaceRecord record = cluster.pages;
   record.number = 1;
-  record.replication.protocol = GENERATE(consensus::Protocol::kRaft, consensus::Protocol::kQuorum);
   cluster.order(Request::Kind::kCreateKeyspace, record);
-  test::HarnessNode& home = *cluster.nodes[0];
-  Session &shop = cluster.client(home), &writer = cluster.client(home), &flusher = cluster.client(*cluster.nodes[2]);
+  test::HarnessNode &home = *cluster.nodes[0], &stale = *cluster.nodes[2];
+  Session &shop = cluster.client(home), &writer = cluster.client(home), &deleter = cluster.client(stale);
   REQUIRE(cluster.ask(shop, {"SET", "page:1", "x"}) == "+OK\r\n");
-  for (Session* session : {&writer, &flusher}) REQUIRE(cluster.ask(*session, {"SELECT", "1"}) == "+OK\r\n");
-  cluster.cut_off(*cluster.nodes[2]);
+  for (Session* session : {&writer, &deleter}) REQUIRE(cluster.ask(*session, {"SELECT", "1"}) == "+OK\r\n");
+  cluster.cut_off(stale);
   cluster.h.run_for(3 * kSecond);
   cluster.order(Request::Kind::kRenumberKeyspace, {.strategy = {}, .name = "pages"});
-  RuledCluster::send(flusher, {{"FLUSHDB"}});
+  GENERATE(false, true) ? RuledCluster::send(deleter, {{"FLUSHDB"}}) : RuledCluster::send(deleter, {{"DEL", "page:1"}});
   cluster.h.cut.clear();
-  CHECK_THAT(cluster.receive(flusher), Catch::StartsWith("-TRYAGAIN"));
+  CHECK(cluster.receive(deleter) != ":1\r\n");
   CHECK(cluster.ask(shop, {"EXISTS", "page:1"}) == ":1\r\n");
   CHECK(cluster.ask(writer, {"SET", "own", "1"}) == "+OK\r\n");
 }
 
-TEST_CASE("a prefix rule is removed only if it has no keys, and a node that misses that loses no write") {
+TEST_CASE("an eventually consistent keyspace is renumbered only while all nodes answer") {
+  RuledCluster cluster;
+  KeyspaceRecord record = cluster.pages;
+  record.number = 1;
+  record.replication.protocol = consensus::Protocol::kQuorum;
+  cluster.order(Request::Kind::kCreateKeyspace, record);
+  cluster.cut_off(*cluster.nodes[2]);
+  cluster.h.run_for(5 * kSecond);
+  CHECK_THAT(cluster.submit({.kind = Request::Kind::kRenumberKeyspace, .text = cluster.pages.encode()}),
+             Catch::Contains("does not answer"));
+}
+
+TEST_CASE("a prefix moves back with its keys, and a node that misses that loses no write") {
   RuledCluster cluster;
   KeyspaceRecord record = cluster.pages;
   record.rules.push_back({"cart:"});
   cluster.order(Request::Kind::kCreateKeyspace, record);
   Session& session = cluster.client(*cluster.nodes[0]);
   REQUIRE(cluster.last_reply(session, {{"SET", "cart:1", "x"}, {"SET", "page:1", "x"}}) == "+OK\r\n");
-  cluster.begin_job(Request::Kind::kRemovePrefixes, cluster.pages);
-  CHECK_THAT(cluster.await_job().reason, Catch::Contains("\"page:1\" has the prefix"));
-  CHECK(cluster.ask(session, {"DEL", "page:1"}) == ":1\r\n");
-
   test::HarnessNode& stale = *cluster.nodes[2];
+  Session &late = cluster.client(stale), &late_across = cluster.client(stale);
   cluster.cut_off(stale);
   cluster.h.run_for(5 * kSecond);
-  cluster.begin_job(Request::Kind::kRemovePrefixes, cluster.pages);
+  cluster.begin_job(Request::Kind::kMovePrefixes, cluster.way_back);
   REQUIRE(cluster.await_job().outcome == KeyMove::Outcome::kDone);
-  Session& late = cluster.client(stale);
-  cluster.send(late, {{"SET", "page:2", "x"}});
+  RuledCluster::send(late, {{"SET", "page:2", "x"}});
+  RuledCluster::send(late_across, {{"MSET", "page:{t}3", "x", "cart:{t}3", "x"}});
   cluster.h.cut.clear();
-  const bool is_written = cluster.receive(late) == "+OK\r\n";
-  CHECK(cluster.ask(session, {"EXISTS", "page:2"}) == (is_written ? ":1\r\n" : ":0\r\n"));
-  CHECK(cluster.last_reply(session, {{"SET", "page:3", "x"}, {"EXISTS", "cart:1", "page:3"}}) == ":2\r\n");
-  CHECK(cluster.last_reply(session, {{"SELECT", "16"}, {"DBSIZE"}}) == ":1\r\n");
+  CHECK(cluster.receive(late) == "+OK\r\n");
+  CHECK(cluster.receive(late_across) == "+OK\r\n");
+  CHECK(cluster.ask(session, {"EXISTS", "cart:1", "page:1", "page:2", "page:{t}3", "cart:{t}3"}) == ":5\r\n");
+  CHECK(cluster.ask(session, {"DBSIZE"}) == ":5\r\n");
+  CHECK(cluster.last_reply(session, {{"SELECT", "16"}, {"DBSIZE"}}) == ":2\r\n");
+  CHECK_THAT(cluster.ask(session, {"SET", "page:4", "x"}), Catch::Contains("have moved out"));
+}
+
+TEST_CASE("a move into an existing keyspace leaves no trace if it is cancelled, and survives a flush of its target") {
+  RuledCluster cluster;
+  cluster.order(Request::Kind::kCreateKeyspace, cluster.pages);
+  cluster.order(Request::Kind::kCreateKeyspace, {.strategy = {}, .name = "other", .ranges = 2});
+  Session &session = cluster.client(*cluster.nodes[0]), &of_target = cluster.client(*cluster.nodes[1]);
+  REQUIRE(cluster.ask(of_target, {"SELECT", "17"}) == "+OK\r\n");
+  for (int key = 0; key < 20; ++key) cluster.ask(session, {"SET", "page:" + std::to_string(key), "x"});
+  KeyspaceRecord wanted = cluster.way_back;
+  wanted.name = "other";
+
+  REQUIRE(cluster.ask(of_target, {"SET", "page:own", "x"}) == "+OK\r\n");
+  cluster.begin_job(Request::Kind::kMovePrefixes, wanted);
+  CHECK_THAT(cluster.await_job().reason, Catch::Contains("its own key \"page:own\""));
+  CHECK(cluster.ask(of_target, {"DEL", "page:own"}) == ":1\r\n");
+
+  const auto begin_and_await_copy = [&] {
+    cluster.begin_job(Request::Kind::kMovePrefixes, wanted);
+    const auto has_copied = [&] { return !cluster.moves().running || cluster.moves().running->stage >= KeyMove::Stage::kChecking; };
+    while (!has_copied()) cluster.h.run_for(20 * kMicrosecond);
+    REQUIRE(cluster.moves().running);
+  };
+  SECTION("cancelled") {
+    begin_and_await_copy();
+    cluster.submit({.kind = Request::Kind::kCancelKeyMove, .serial = cluster.moves().last_serial});
+    REQUIRE(cluster.await_job().outcome == KeyMove::Outcome::kCancelled);
+    CHECK(cluster.ask(of_target, {"DBSIZE"}) == ":0\r\n");
+  }
+  SECTION("flushed") {
+    begin_and_await_copy();
+    REQUIRE(cluster.ask(of_target, {"FLUSHDB"}) == "+OK\r\n");
+    REQUIRE(cluster.await_job().outcome == KeyMove::Outcome::kDone);
+    CHECK(cluster.ask(of_target, {"DBSIZE"}) == ":20\r\n");
+  }
+  CHECK(cluster.ask(session, {"DBSIZE"}) == ":20\r\n");
+}
+
+TEST_CASE("a prefix moves only where the rules can express it, and takes the longer ones along") {
+  RuledCluster cluster;
+  cluster.order(Request::Kind::kCreateKeyspace, cluster.pages);
+  cluster.order(Request::Kind::kCreateKeyspace, {.strategy = {}, .name = "hot", .ranges = 1, .rules = {{"page:hot:"}}});
+  Session& session = cluster.client(*cluster.nodes[0]);
+  REQUIRE(cluster.ask(session, {"MSET", "page:1", "x", "page:hot:1", "x"}) == "+OK\r\n");
+  const auto refusal = [&](const char* prefix, const char* target) {
+    const KeyMoveOrder job{false, KeyspaceRecord{.strategy = {}, .name = target, .rules = {{prefix}}}.encode()};
+    return cluster.submit({.kind = Request::Kind::kMovePrefixes, .serial = 1, .text = job.encode()});
+  };
+  CHECK_THAT(refusal("page:hot:", "default"), Catch::Contains("move that prefix back first"));
+  CHECK_THAT(refusal("page:", "hot"), Catch::Contains("has the longer prefix"));
+  CHECK_THAT(refusal("page:", "pages"), Catch::Contains("already"));
+  CHECK_THAT(refusal("pa", "hot"), Catch::Contains("overlaps"));
+  KeyspaceRecord wanted = cluster.way_back;
+  for (const char* prefix : {"page:", "page:hot:"}) {
+    wanted.rules = {{prefix}};
+    cluster.begin_job(Request::Kind::kMovePrefixes, wanted);
+    REQUIRE(cluster.await_job().outcome == KeyMove::Outcome::kDone);
+    CHECK(cluster.ask(session, {"EXISTS", "page:1", "page:hot:1"}) == ":2\r\n");
+  }
+  CHECK(cluster.first_running().data_plane().router().hub().keyspaces.rules.empty());
 }
 
 TEST_CASE("keys move out of many distant ranges, with a pause of a few round trips") {

@@ -1,4 +1,4 @@
-#include "server/cluster/planner/client_origins.h"
+#include "server/cluster/zones/client_origins.h"
 
 #include <algorithm>
 #include <array>
