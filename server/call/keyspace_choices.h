@@ -63,7 +63,7 @@ struct KeyspaceChoices {
   std::vector<KeyspaceId> with_feed;
   std::vector<Rule> rules;  // Sorted by prefix, so a longer prefix comes after the one that it refines.
   std::vector<std::pair<KeyspaceId, std::string>> former_prefixes;  // See KeyspaceRecord::former_prefixes.
-  bool known = true;        // False while a node that has started has not read its keyspaces yet.
+  bool known = true;  // False while a node that has started has not read its keyspaces yet.
   // What make_database_zero() has returned. It is never null, and commands keep it while they run.
   std::shared_ptr<const DatabaseZero> database_zero = std::make_shared<DatabaseZero>();
 

@@ -4,8 +4,8 @@
 #include <string>
 #include <vector>
 
-#include "server/commands/field_expiries.h"
 #include "server/commands/databases.h"
+#include "server/commands/field_expiries.h"
 #include "server/commands/key_access.h"
 #include "server/commands/key_size.h"
 #include "sharding/key_encoding.h"

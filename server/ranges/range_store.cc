@@ -235,7 +235,8 @@ void RangeStore::apply_durability(Replica& replica) {
 void RangeStore::apply_key_move(Replica& replica) {
   const std::optional<KeyMove>& move = node_.directory.key_moves().running;
   const ChangeLog* log = replica.applier().change_log();
-  if (!move || move->stage >= KeyMove::Stage::kOpening || move->source != replica.keyspace() || replica.range() == kSystemRange) {
+  if (!move || move->stage >= KeyMove::Stage::kOpening || move->source != replica.keyspace() ||
+      replica.range() == kSystemRange) {
     if (log != nullptr) replica.applier().set_change_log(nullptr);
     return;
   }

@@ -232,7 +232,8 @@ void CommandRunner::note_effects(const CommandCall& call, std::string_view opera
 
 // The node runs it as a transaction, which waits until the node has learned where the keys are. A transaction knows
 // only database 0, and blocked clients follow by themselves.
-[[gnu::cold]] bool must_follow_moved_keys(const ReplicaState& replica, const CommandCall& call, std::string_view reply) {
+[[gnu::cold]] bool must_follow_moved_keys(const ReplicaState& replica, const CommandCall& call,
+                                          std::string_view reply) {
   const CommandSpec& spec = *call.spec;
   const ReplyTarget& target = call.target;
   const bool is_of_client = target.kind == ReplyTarget::Kind::kSession ||

@@ -329,8 +329,9 @@ std::string_view RangeRouter::deleted_keyspace_error(KeyspaceId keyspace) const 
 
 bool follows_conversion(const RangeRouter& router, uint32_t level, const CommandSpec& spec, KeyPlace place,
                         const ReplyTarget& target) {
-  return router.deleted_keyspace_error(place.keyspace) == kKeyspaceConverted && target.kind == ReplyTarget::Kind::kSession &&
-         place.slot != kAcrossRanges && level >= kDatabaseZeroLevel && can_run_as_transaction(spec);
+  return router.deleted_keyspace_error(place.keyspace) == kKeyspaceConverted &&
+         target.kind == ReplyTarget::Kind::kSession && place.slot != kAcrossRanges && level >= kDatabaseZeroLevel &&
+         can_run_as_transaction(spec);
 }
 
 bool RangeRouter::is_single_range_keyspace(KeyspaceId keyspace) const {

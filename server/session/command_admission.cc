@@ -106,8 +106,9 @@ bool needs_current_cluster_metadata(const ClientState& client, CommandSink& sink
 }
 
 bool uses_data(const ClientState& client, const CommandSpec& spec) {
-  return client.transaction.open() ? spec.session == SessionCommand::kExec || is_once(spec)
-                                   : spec.place != CommandPlace::kConnection || (spec.flags & kWrite) != 0 || is_once(spec);
+  return client.transaction.open()
+             ? spec.session == SessionCommand::kExec || is_once(spec)
+             : spec.place != CommandPlace::kConnection || (spec.flags & kWrite) != 0 || is_once(spec);
 }
 
 void strip_idempotency_token(IncomingCommand& incoming) {
@@ -229,9 +230,10 @@ auto CommandAdmission::recheck_held_command(const Barrier& held) -> Verdict {
 [[gnu::always_inline]] inline auto CommandAdmission::check_metadata_is_current(const IncomingCommand& incoming)
     -> Verdict {
   const Invocation& command = incoming.command;
-  const bool needed = needs_current_cluster_metadata(client_, sink_, hub_, command, sender_.prefixes()) ||
-                      (incoming.has_token && !hub_.keyspaces.known) ||
-                      (client_.selected.number != 0 && moving_keys_.needs_current_number() && uses_data(client_, *command.spec));
+  const bool needed =
+      needs_current_cluster_metadata(client_, sink_, hub_, command, sender_.prefixes()) ||
+      (incoming.has_token && !hub_.keyspaces.known) ||
+      (client_.selected.number != 0 && moving_keys_.needs_current_number() && uses_data(client_, *command.spec));
   if (!needed || !sink_.is_member() || !passes_arity_auth_port_checks(command) || hub_.shared == nullptr) return kRun;
   const ClusterWideValues::Currency currency = hub_.shared->check_freshness_and_renew_lease();
   if (currency == ClusterWideValues::Currency::kCurrent) return kRun;

@@ -74,8 +74,9 @@ Job describe_ended_backup_job(const BackupCatalog::Ended& ended) {
 }
 
 Job describe_key_move_job(const KeyMove& move, const PlannerFacts& facts) {
-  constexpr std::array kStageTexts{"preparing", "copying",  "comparing the copy", "catching up",          "pausing",
-                                   "pausing",   "resuming", "switching",          "deleting the old rows", "deleting the copy"};
+  constexpr std::array kStageTexts{
+      "preparing", "copying",  "comparing the copy", "catching up",           "pausing",
+      "pausing",   "resuming", "switching",          "deleting the old rows", "deleting the copy"};
   Job job{.id = key_move_job_id(move.serial),
           .kind = Job::Kind::kKeyMove,
           .text = fmt::format("{}: {}", move.description, kStageTexts.at(static_cast<size_t>(move.stage))),

@@ -153,9 +153,9 @@ class KeyMoveStart {
   }
 
   void describe_prefix_move(std::string_view target_name) {
-    move_.description =
-        fmt::format("the keys with the prefix {} move from keyspace {} to {}",
-                    fmt::join(move_.prefixes | std::views::transform(&sharding::quoted), " or "), source_name(), target_name);
+    move_.description = fmt::format("the keys with the prefix {} move from keyspace {} to {}",
+                                    fmt::join(move_.prefixes | std::views::transform(&sharding::quoted), " or "),
+                                    source_name(), target_name);
   }
 
   // The source has dropped older samples without telling its series, which a longer retention would expect to find.

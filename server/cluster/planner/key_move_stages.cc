@@ -4,8 +4,9 @@
 // 1. The stages follow each other only as may_follow() says.
 // 2. One keyspace at a time takes the writes of a key. The target gets its rules only with the switch. The switch needs
 //    every range of the source to have confirmed its fence, and no later step lifts that fence.
-// 3. Nothing of the source is deleted before the switch, and nothing of the target after it. A live target always stays.
-// They follow from the step's own decisions, whatever the report or the directory says, so no fault can break them.
+// 3. Nothing of the source is deleted before the switch, and nothing of the target after it. A live target always
+// stays. They follow from the step's own decisions, whatever the report or the directory says, so no fault can break
+// them.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -73,7 +74,8 @@ void assert_key_move_invariants(const Directory& directory, const KeyMove& befor
 
   constexpr const char* kLostKeys = "a key move deletes the keyspace that has the keys";
   const KeyspaceId owner = is_switched ? before.target : before.source;
-  for (const auto& [id, record] : change.keyspaces) CAIRN_ASSERT_MSG(record || (id != owner && !before.has_live_target()), kLostKeys);
+  for (const auto& [id, record] : change.keyspaces)
+    CAIRN_ASSERT_MSG(record || (id != owner && !before.has_live_target()), kLostKeys);
   for (const auto& [id, row] : change.ranges) {
     const sharding::RangeDescriptor* known = directory.find_range(id);
     CAIRN_ASSERT_MSG(row || known == nullptr || known->keyspace_id != owner, kLostKeys);

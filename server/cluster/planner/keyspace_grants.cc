@@ -188,7 +188,8 @@ class KeyspaceGrant {
     if (record.number == 0) return keyspace_request_error("the keyspace {} holds no keys of clients", record.name);
     // Only for such a keyspace do the nodes check that they have not missed the change (needs_current_number()).
     if (record.number < kDatabases && record.rules.empty())
-      return keyspace_request_error("keyspace {} has no prefix rule, so its number is how clients reach it", record.name);
+      return keyspace_request_error("keyspace {} has no prefix rule, so its number is how clients reach it",
+                                    record.name);
     if (record.number >= kDatabases) {
       return keyspace_request_error("keyspace {} has the number {}, and only the numbers below {} can be given up",
                                     record.name, record.number, kDatabases);

@@ -98,8 +98,8 @@ Result<KeyspaceId> source_of_handover(const Directory& directory, std::span<cons
       return handover_refusal("the prefixes belong to different keyspaces; move those of each in a job of its own");
   }
   if (source == target) {
-    return handover_refusal("the keys with the prefix {} are in keyspace {} already", sharding::quoted(prefixes.front()),
-                            name_in_handover(directory, target));
+    return handover_refusal("the keys with the prefix {} are in keyspace {} already",
+                            sharding::quoted(prefixes.front()), name_in_handover(directory, target));
   }
   for (const KeyspaceId keyspace : {source, target}) {
     if (!consensus::is_convergent(keyspace)) continue;

@@ -44,7 +44,8 @@ Answered check_and_store_claim(EvalContext& ctx, KeyMoveClaim claim) {
   if (row.state == RowState::kNeedsRows) return EvalStatus::kNeedsRows;
   Decoder in(row.value);
   const KeyspaceId rows_id{in.u32()};
-  const KeyMoveClaim held = cairn::decode_fields<KeyMoveClaim>(kKeyMoveCommandFormat, in.rest()).value_or(KeyMoveClaim());
+  const KeyMoveClaim held =
+      cairn::decode_fields<KeyMoveClaim>(kKeyMoveCommandFormat, in.rest()).value_or(KeyMoveClaim());
   if (claim.use == Use::kOldRows) return held.move > claim.move ? fail(ctx, kOtherImport) : Answered();
   if (std::tie(held.move, held.epoch) > std::tie(claim.move, claim.epoch)) return fail(ctx, kOtherImport);
   const bool has_copy = held.move == claim.move && held.first_epoch == claim.first_epoch && rows_id == ctx.keyspace;
@@ -59,7 +60,8 @@ Answered check_and_store_claim(EvalContext& ctx, KeyMoveClaim claim) {
 
 Answered check_key_move_write(EvalContext& ctx, Argv argv, KeyMoveWrite& write) {
   const auto decoded = cairn::decode_fields<KeyMoveWrite>(kKeyMoveCommandFormat, argv[1]);
-  const auto claim = argv.size() > 3 ? cairn::decode_fields<KeyMoveClaim>(kKeyMoveCommandFormat, argv[3]) : std::nullopt;
+  const auto claim =
+      argv.size() > 3 ? cairn::decode_fields<KeyMoveClaim>(kKeyMoveCommandFormat, argv[3]) : std::nullopt;
   if (!decoded || argv.size() != (claim ? 4U : 3U)) return fail(ctx, kMalformedKeyMoveWrite);
   write = *decoded;
   if (write.generation != ctx.rows.range->generation) return fail(ctx, kRangeReshaped);

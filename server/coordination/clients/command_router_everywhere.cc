@@ -36,10 +36,9 @@ namespace cairn::server {
 namespace {
 RangeWalk::Moves key_moves_of(const KeyMoves& moves, KeyspaceId keyspace) {
   const auto is_successor = [keyspace](const auto& entry) { return entry.second == keyspace; };
-  return {
-      .was_converted = std::ranges::any_of(moves.successors, is_successor),
-      .has_old_rows = moves.is_receiving(keyspace) ||
-                      (moves.is_source(keyspace) && moves.running->has_switched() && !moves.running->is_conversion())};
+  return {.was_converted = std::ranges::any_of(moves.successors, is_successor),
+          .has_old_rows = moves.is_receiving(keyspace) || (moves.is_source(keyspace) && moves.running->has_switched() &&
+                                                           !moves.running->is_conversion())};
 }
 
 bool is_loading(const SessionHub& hub, KeyspaceId keyspace) {

@@ -60,11 +60,12 @@ void KeyMoveRanges::send_all(const CommandSpec& spec, Side side, const std::vect
   const std::string claim = KeyMoveClaim{use, serial_, epoch_, first_epoch_}.encode();
   for (const Write& write : writes) {
     const std::array<std::string_view, 3> arguments{write.header, write.operations, claim};
-    send(spec, keyspace_of(side), write.range, Argv(arguments).first(has_claim ? 3 : 2), [replies](const std::string& reply) {
-      if (reply.starts_with('-') && (replies->error.empty() || outweighs(reply, replies->error)))
-        replies->error = reply;
-      if (--replies->awaited == 0) replies->done(replies->error);
-    });
+    send(spec, keyspace_of(side), write.range, Argv(arguments).first(has_claim ? 3 : 2),
+         [replies](const std::string& reply) {
+           if (reply.starts_with('-') && (replies->error.empty() || outweighs(reply, replies->error)))
+             replies->error = reply;
+           if (--replies->awaited == 0) replies->done(replies->error);
+         });
   }
 }
 
@@ -96,8 +97,7 @@ void KeyMoveRanges::survey(Side side, std::function<void(Result<std::vector<Rang
     survey->ranges.push_back({span.range, span.generation, {}});
     read(side, span.range, {.generation = span.generation},
          [survey, at = survey->ranges.size() - 1](Result<KeyMoveReply> reply) {
-           if (reply && reply->is_lost)
-             reply = Error{ErrorCode::kUnavailable, "a range has split or merged"};
+           if (reply && reply->is_lost) reply = Error{ErrorCode::kUnavailable, "a range has split or merged"};
            if (reply) survey->ranges[at].reply = std::move(*reply);
            if (!reply) survey->error = reply.error();
            if (--survey->awaited == 0)

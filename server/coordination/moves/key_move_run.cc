@@ -84,7 +84,8 @@ void KeyMoveRun::begin_stage(const KeyMove& move) {
     wake_after(patience_with_slow_nodes(move));
   }
   if (move.stage == Stage::kFencing) copy_->copy_until_fenced();
-  if (move.stage == Stage::kCleaning) deleter_ = std::make_unique<OldRowDeleter>(ranges_, Side::kSource, false, changed_);
+  if (move.stage == Stage::kCleaning)
+    deleter_ = std::make_unique<OldRowDeleter>(ranges_, Side::kSource, false, changed_);
   if (move.holds_clients()) wake_after(longest_pause(move));
 }
 

@@ -40,12 +40,12 @@ void OldRowDeleter::delete_page(const KeyMoveReply& page) {
   }
   const KeyMoveRanges::RangeStatus& range = statuses_[next_];
   ranges_.delete_rows(side_, range.range, range.generation, only_looks_ ? "" : operations_deleting(page.operations),
-                             [this, cursor = page.cursor, is_last = page.is_at_end](const std::string& error) {
-                               if (!error.empty()) return end_step(error_in(error).message);
-                               cursor_ = cursor;
-                               if (is_last) ++next_;
-                               end_step({});
-                             });
+                      [this, cursor = page.cursor, is_last = page.is_at_end](const std::string& error) {
+                        if (!error.empty()) return end_step(error_in(error).message);
+                        cursor_ = cursor;
+                        if (is_last) ++next_;
+                        end_step({});
+                      });
 }
 
 void OldRowDeleter::end_step(std::string error) {

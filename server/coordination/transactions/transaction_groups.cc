@@ -334,7 +334,8 @@ void TransactionGroups::begin_attempt_of(Group& group) {
     for (const PendingTransaction& member : batch.members) commands.push_back(member.command);
   }
   const bool can_span = node_.level() >= kDatabaseZeroLevel;
-  CommandScope scope = can_span ? scope_of_commands(commands, *hub_.keyspaces.database_zero) : CommandScope::kOwnKeyspace;
+  CommandScope scope =
+      can_span ? scope_of_commands(commands, *hub_.keyspaces.database_zero) : CommandScope::kOwnKeyspace;
   const KeyspaceId keyspace = present_keyspace_of(group.batches, hub_.keyspaces, scope);
   if (can_span && is_default(keyspace)) scope = CommandScope::kDatabaseZero;
   if (std::exchange(group.keyspace, keyspace) != keyspace) group.further_keys.clear();

@@ -3,8 +3,8 @@
 #include <algorithm>
 
 #include "base/key_place.h"
-#include "server/commands/index/index_rows.h"
 #include "server/commands/generic/scan.h"
+#include "server/commands/index/index_rows.h"
 #include "server/commands/rows/row_class.h"
 #include "server/commands/rows/row_format.h"
 #include "server/replica/evaluation/background_writes.h"

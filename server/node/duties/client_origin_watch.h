@@ -4,8 +4,8 @@
 
 #include <map>
 
-#include "server/cluster/zones/client_origins.h"
 #include "server/cluster/wire/range_facts.h"
+#include "server/cluster/zones/client_origins.h"
 #include "server/node/duties/loop_relief.h"
 #include "server/node/duties/node_part.h"
 

@@ -32,7 +32,8 @@ std::string MovingKeyGate::refusal_of_given_up_key(const Invocation& command) co
 // An eventually consistent keyspace must work without a majority, so it is renumbered only while all nodes answer.
 bool MovingKeyGate::needs_current_number() const {
   const Selection& selected = client_.selected;
-  return selected.number < kDatabases && choices_.database_zero->has_leader(selected.keyspace) && std::ranges::contains(choices_.rules, selected.keyspace, &KeyspaceChoices::Rule::to);
+  return selected.number < kDatabases && choices_.database_zero->has_leader(selected.keyspace) &&
+         std::ranges::contains(choices_.rules, selected.keyspace, &KeyspaceChoices::Rule::to);
 }
 
 bool MovingKeyGate::uses_moving_key(const Selection& selected, const Invocation& command) const {

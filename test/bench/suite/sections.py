@@ -41,6 +41,7 @@ FEATURES = {
     "load": Section(connections.many_connections, rounds=3, seconds=6, rate=10_000),
     "slow-reader": Section(connections.slow_reader, rounds=3, seconds=6, rate=10_000),
     "any-keys": Section(any_keys.any_keys, rounds=3, seconds=1),
+    "across-keyspaces": Section(any_keys.across_keyspaces, rounds=5, seconds=1),
     "across-ranges": Section(any_keys.across_ranges, rounds=7),
     "grown-costs": Section(many_ranges.costs, rounds=3, seconds=1, ranges=16),
     "grown-cold": Section(many_ranges.cold_costs, rounds=3, seconds=2, ranges=16),

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """An application in database 0 cannot tell whether prefix rules send some of its keys to other keyspaces.
 
-  equal       Random commands get the replies of one redis-server, while prefixes move and keyspaces are converted.
+  equal       Random commands get the replies of one redis-server, while prefixes move both ways and keyspaces are converted.
               With --full: 40,000.
   listing     KEYS, SCAN, DBSIZE, RANDOMKEY and FLUSHDB cover each key once, also in scripts and for cluster clients.
   scans       A SCAN misses no key although keys move between its pages.
@@ -93,8 +93,16 @@ def fill(client: Client, count: int) -> list[bytes]:
     return keys
 
 
+def hand_over(cluster: Place, prefix: str, name: str) -> str:
+    return begin(cluster, "/v1/keyspaces/%s/move-prefixes" % name, {"prefixes": [prefix]})
+
+
 def jobs(cluster: Place) -> Iterator[str]:
+    """`k:x` wanders between `default` and two keyspaces, and `k:s` goes back and forth around the rule that is nested in it."""
     for number, (consensus, sharding) in enumerate(itertools.cycle(SHAPES)):
+        yield hand_over(cluster, "k:x", ("k20", "k23", "default")[number % 3])
+        if number % 2 == 1:
+            yield hand_over(cluster, "k:s", ("default", "k21")[number // 2 % 2])
         if number % 2 == 0 and number // 2 < len(LATER_PREFIXES):
             yield move(cluster, LATER_PREFIXES[number // 2], "later%d" % number, shape(consensus, sharding))
             continue
@@ -199,6 +207,7 @@ def scans(workspace: Any) -> None:
     with cluster.asked.client_connection(60) as client:
         keys = fill(client, 100)
         changes = [lambda: move(cluster, "1", "ones", shape("raft", "range")), lambda: move(cluster, "2", "twos", shape("zab", "hash")),
+                   lambda: hand_over(cluster, "2", "ones"), lambda: hand_over(cluster, "2", "default"),
                    *(lambda name=name, chosen=chosen: begin(cluster, "/v1/keyspaces/%s/convert" % name, shape("raft", chosen))
                      for name, chosen in (("k21", "hash"), ("k20", "compound"), ("k22", "whole"), ("ones", "hash"), ("k20", "hash")))]
         for change in changes:
@@ -261,7 +270,7 @@ def users(workspace: Any) -> None:
 
 def settings(workspace: Any) -> None:
     cluster = start(workspace, rules={"q:": {"consensus": "quorum", "ranges": 1}, "full:": {"ranges": 1, "max_bytes": 1 << 20, "eviction": "noeviction"},
-                                      "t:": {"ranges": 1, "retention": "1d"}, "fed:": {"ranges": 1}})
+                                      "t:": {"ranges": 1, "retention": "1d"}, "fed:": {"ranges": 1}, "u:": {"ranges": 2}})
     cluster.run("keyspace set k23 --feed stream")
     with cluster.asked.client_connection(30) as client:
         why = "CROSSSLOT a prefix rule puts some of the keys into an eventually consistent keyspace"
@@ -269,6 +278,12 @@ def settings(workspace: Any) -> None:
               (("EXISTS", "plain"), 0), (("SET", "q:1", 1), b"OK"), (("KEYS", "q*"), [b"q:1"]), (("MSET", "fed:1", 1, "plain", 1), b"OK"),
               (("TS.CREATE", "t:1"), b"OK"), (("RENAME", "t:1", "series"), "CROSSSLOT"), (("TS.CREATE", "series"), b"OK"),
               (("TS.CREATERULE", "series", "t:1", "AGGREGATION", "avg", 1000), "CROSSSLOT"))
+        cluster.call("FT.CREATE", "mails", "PREFIX", 1, "u:", "SCOPE", "GLOBAL", "SCHEMA", "mail", "TAG", "UNIQUE", database=24)
+        wait_for(lambda: client("HSET", "u:1", "mail", "a") == 1, "the index")
+        add = "redis.call('GET', 'plain') return redis.call('HSET', KEYS[1], 'mail', ARGV[1])"
+        check(client, (("EVAL", add, 1, "u:2", "b"), 1))
+        for words in ("EVAL", add, 1, "u:3", "a"), ("HSET", "u:3", "mail", "b"):
+            expect(isinstance(client(*words), Error), "%s has written a value twice" % words[0])
         wait_for(lambda: b"fed:1" in str(client("XRANGE", "stream", "-", "+")).encode(), "the event in the feed")
         numbers, chance = itertools.count(), random.Random(1)
         wait_for(lambda: isinstance(client("SET", "full:%d" % next(numbers), chance.randbytes(300_000)), Error), "a full keyspace")
@@ -284,8 +299,10 @@ def stale(workspace: Any) -> None:
     moved = {("INCR", "p:1"): 2, ("GET", "p:2"): b"1", ("EXISTS", "p:2"): 1, ("MGET", "p:2", "plain"): [b"1", b"1"], ("DBSIZE",): 5,
              ("KEYS", "p:3*"): [b"p:3"], ("SCAN", 0, "MATCH", "p:3*", "COUNT", 1000): [b"0", [b"p:3"]],
              ("EVAL", "return redis.call('GET', 'p:2')", 1, "plain"): b"1"}
+    returned = {**moved, ("INCR", "p:1"): 3}
     converted = {("INCR", "c:1"): 2, ("KEYS", "c:*"): [b"c:1"], ("DBSIZE",): 5}
     for change, commands in ((lambda: move(cluster, "p:", "moved", {"ranges": 1}), moved),
+                             (lambda: hand_over(cluster, "p:", "default"), returned),
                              (lambda: begin(cluster, "/v1/keyspaces/k20/convert", {"consensus": "zab"}), converted)):
         with contextlib.ExitStack() as stack:
             clients = [stack.enter_context(late.client_connection(60)) for _ in commands]

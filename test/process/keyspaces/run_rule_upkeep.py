@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""What an operator does with prefix rules: numbers, confirmations, the settings of moved keys, removals, exports and backups."""
+"""What an operator does with prefix rules: numbers, confirmations, the settings of moved keys, the way back, exports and backups."""
 from pathlib import Path
 
 from harness.backup_place import Place
@@ -89,21 +89,53 @@ def moved_settings(workspace: Workspace) -> None:
     expect(settings("a") == ["zab", 2 << 20, "allkeys-lru", "all", "lcs", "zstd"], str(settings("a")))
     site.run(line % ("b", "b") + "--max-bytes default --consensus raft --durability quorum --compaction ics", says="no size limit")
     expect(settings("b") == ["raft", None, "allkeys-lru", "quorum", "ics", "zstd"], str(settings("b")))
-    site.run("keyspace set a --prefix default", code=2, says="remove-prefix")
+    site.run("keyspace set a --prefix default", code=2, says="move-prefix")
     expect(site.get("keyspaces/a")["prefixes"] == ["c:a"], "the word default has become a rule")
 
 
-def removal(workspace: Workspace) -> None:
-    """A rule without keys goes, and its keyspace keeps its number, its other rules and its keys."""
+def way_back(workspace: Workspace) -> None:
+    """Keys of all types move on and back. Their old keyspace keeps its other keys, and backups from before and after restore."""
     site = make_site(workspace)
-    site.run("keyspace create pages --prefix page: --prefix pgae: --prefix log: --ranges 1")
-    site.run("keyspace create audit --prefix log:audit: --ranges 1")
-    site.send([("SET", "page:1", 1)])
-    for prefix, reason in ("page:", "only a rule without keys"), ("other:", "has no rule"), ("log:", "remove that one first"):
-        site.run("keyspace remove-prefix pages --yes --prefix " + prefix, code=1, says=reason)
-    site.run("keyspace remove-prefix pages --yes --prefix pgae:", says="gives up")
-    wait_for(lambda: site.call("SET", "pgae:1", 1) == b"OK", "default takes the prefix")
-    expect(site.get("keyspaces/pages")["prefixes"] == ["page:", "log:"] and site.call("KEYS", "p*", database=16) == [b"page:1"], "the keyspace")
+    site.run("keyspace create pages --prefix page: --prefix pgae: --prefix log: --ranges 2")
+    site.run("keyspace create other --ranges 1 --sharding range --consensus zab")
+    site.send([*(("SET", "page:%d" % i, i) for i in range(2000)), ("SET", "page:long", "x" * 300_000), ("SET", "page:soon", 1, "EX", 9999),
+               ("ZADD", "page:ranks", *(word for i in range(500) for word in (i, "m%d" % i))), ("XADD", "page:stream", "1-1", "a", "b"),
+               ("TS.ADD", "page:series", 1, 2, "LABELS", "kind", "page"), ("SET", "log:1", 1), ("SET", "plain", 1)])
+    before = site.contents(0)
+    site.run("backup create")
+    [earlier] = site.ids()
+    move = "keyspace move-prefix --yes --prefix %s --to %s"
+    for prefix, target, reason in ("page:", "pages", "already"), ("page:1", "default", "back first"), ("page:", "none", "no keyspace"):
+        site.run(move % (prefix, target), code=1, says=reason)
+    site.run(move % ("pgae:", "default"))
+    for target, keys in ("other", 2005), ("default", 0):
+        site.run(move % ("page:", target), says="After SELECT")
+        expect(site.contents(0) == before and site.call("DBSIZE", database=17) == keys, "the keys in " + target)
+        expect(site.call("TS.QUERYINDEX", "kind=page") == [b"page:series"], "the series in " + target)
+    found = site.get("keyspaces/pages")
+    expect((found["prefixes"], found["former_prefixes"]) == (["log:"], ["pgae:", "page:"]), str(found))
+    expect(site.call("KEYS", "*", database=16) == [b"log:1"] and "moved out" in site.call("GET", "page:1", database=16), "the old keyspace")
+    wait_for(lambda: len(site.ids()) > 1 and not [job for job in site.get("jobs") if job["state"] == "running"], "a backup after the move")
+    site.run("backup create")
+    expect("loss" not in site.run("backup list"), "the keys count as lost")
+    for backup in max(site.ids()), earlier:
+        site.send([("DEL", "page:1", "page:ranks")])
+        site.run("backup restore %s --replace --yes" % backup)
+        expect(site.contents(0) == before, "the restore of " + backup)
+
+
+def way_back_into_whole(workspace: Workspace) -> None:
+    """Keys return to a database 0 that has been flushed, and then expire there with their event."""
+    site = Place(workspace, "site", [], 1, {"cluster.sharding": "whole", "cluster.ranges": 1})
+    site.run("keyspace create pages --prefix page: --ranges 2")
+    site.send([("SELECT", 1), ("SET", "page:1", "other"), ("SELECT", 0), ("FLUSHDB",), ("CONFIG", "SET", "notify-keyspace-events", "Ex")])
+    with site.asked.client_connection(30) as listener:
+        listener("SUBSCRIBE", "__keyevent@0__:expired")
+        site.send([("SET", "page:1", "x"), *(("SET", "page:due%d" % i, 1, "PX", 5 * i + 1) for i in range(300))])
+        site.run("keyspace move-prefix --yes --prefix page: --to default")
+        expect(len({listener.read()[2] for _ in range(300)}) == 300, "a key has expired twice")
+    site.run("keyspace delete pages --yes")
+    expect([site.call("GET", "page:1", database=number) for number in (0, 1)] == [b"x", b"other"] and site.call("DBSIZE") == 1, "the keys")
 
 
 def export_and_import(workspace: Workspace) -> None:
@@ -151,7 +183,7 @@ def backup_during_a_move(workspace: Workspace) -> None:
 
 def main() -> None:
     runner = Runner(__doc__)
-    for check in renumbering, confirmation, moved_settings, removal, export_and_import, backup_during_a_move:
+    for check in renumbering, confirmation, moved_settings, way_back, way_back_into_whole, export_and_import, backup_during_a_move:
         runner.check("rule_upkeep_" + check.__name__, check)
     runner.finish()
 

@@ -38,7 +38,7 @@ def raw(port, data, timeout=8.0):
 OTHERWISE = {"/v1/upgrade/hold": 409, "/v1/jobs/{id}": 404, "/v1/storage/scrub": 409, "/v1/keyspaces/{name}/keys": 409,
              **{"/v1/backup" + rest: 404 for rest in ("s", "s/{id}", "s/{id}/verify", "s/{id}/restore", "-schedules/{store}")}}
 # They cannot be repeated at will.
-ONCE = ("createKeyspace", "convertKeyspace", "renumberKeyspace", "confirmPrefixes", "removePrefixes", "deleteKeyspace", "recover")
+ONCE = ("createKeyspace", "convertKeyspace", "renumberKeyspace", "confirmPrefixes", "movePrefixes", "deleteKeyspace", "recover")
 PROTOBUF = ("writePrometheus", "readPrometheus")  # run_prometheus.py calls them
 OF_USERS = ("putUser", "deleteUser", "createToken", "revokeToken", "importUsers")  # run_roles.py does
 
@@ -135,7 +135,7 @@ def every_operation(workspace):
                                                  ("post", "/v1/keyspaces/{name}/renumber", "/new/renumber", '{"number": 30}', (200, 409)),
                                                  ("post", "/v1/keyspaces/{name}/confirm-prefixes", "/new/confirm-prefixes", None, (200, 200)),
                                                  ("post", "/v1/keyspaces/{name}/confirm-prefixes", "/none/confirm-prefixes", None, (404,)),
-                                                 ("post", "/v1/keyspaces/{name}/remove-prefixes", "/new/remove-prefixes?dry_run=true",
+                                                 ("post", "/v1/keyspaces/{name}/move-prefixes", "/default/move-prefixes?dry_run=true",
                                                   '{"prefixes": ["new:"]}', (200,)),
                                                  ("post", "/v1/keyspaces/{name}/convert", "/new/convert?dry_run=true", '{"consensus": "zab"}', (200,)),
                                                  ("post", "/v1/keyspaces/{name}/convert", "/default/convert", '{"consensus": "zab"}', (409,)),

@@ -123,7 +123,7 @@ def every_202_has_a_job(workspace):
     tour.run("startScrub")
     tour.run("createKeyspace", name="moved", prefixes=["key1", "unused:"], ranges=1, move_keys=True)
     tour.run("convertKeyspace", "moved", consensus="zab")
-    tour.run("removePrefixes", "moved", prefixes=["unused:"])
+    tour.run("movePrefixes", "default", prefixes=["unused:"])
     expect(send(cluster.nodes[0], "DELETE", "/v1/keyspaces/moved").status == 200, "the deletion")
     tour_of_backups(tour, bucket)
 

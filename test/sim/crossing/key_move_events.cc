@@ -10,9 +10,8 @@ std::optional<Happening> run_key_move(const Scene& scene, const server::Keyspace
                                       server::Request::Kind kind = server::Request::Kind::kBeginKeyMove) {
   Cluster& cluster = scene.stage.subject();
   const uint64_t serial = cluster.directory().key_moves().last_serial + 1;
-  const server::Request request{.kind = kind,
-                                .serial = serial,
-                                .text = server::KeyMoveOrder{converts, wanted.encode()}.encode()};
+  const server::Request request{
+      .kind = kind, .serial = serial, .text = server::KeyMoveOrder{converts, wanted.encode()}.encode()};
   if (!cluster.would_grant(request)) return std::nullopt;
   const auto reply = std::make_shared<std::shared_ptr<std::string>>();
   const auto has_ended = [&cluster, serial] {

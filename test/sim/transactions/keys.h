@@ -23,9 +23,9 @@ class Keys {
   std::vector<std::string> first_of_group(uint64_t group, std::string_view kind, uint64_t count);
   void note_lasting(const std::string& key) { lasting_.insert(key); }
 
-  const std::set<std::string>& named() const { return named_; }      // no other key can exist
+  const std::set<std::string>& named() const { return named_; }                 // no other key can exist
   int64_t count_max() const { return std::ssize(named_) + (spread_ ? 1 : 0); }  // A fault writes a key into database 0.
-  const std::set<std::string>& lasting() const { return lasting_; }  // they exist, and nobody deletes them
+  const std::set<std::string>& lasting() const { return lasting_; }             // they exist, and nobody deletes them
 
  private:
   bool tagged_, ordered_, spread_;

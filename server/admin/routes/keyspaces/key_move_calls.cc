@@ -265,7 +265,8 @@ class KeyMoveConsequences {
       if (const RangeFacts* facts = node_.range_facts(span.range)) bytes += facts->bytes;
     }
     lines_.push_back(fmt::format("Until the job ends, each replica of keyspace {} needs {} {} more, the size of {}.",
-                                 target_.name,                                  move_.is_conversion() ? "about" : "at most", size_text(bytes), source_name_));
+                                 target_.name, move_.is_conversion() ? "about" : "at most", size_text(bytes),
+                                 source_name_));
   }
 
   void add_backups() {
@@ -313,8 +314,8 @@ void begin_key_move(const AdminSources& sources, const KeyspaceRecord& wanted, K
       });
 }
 
-void begin_handover(const AdminSources& sources, const std::string& keyspace, const nlohmann::json& body,
-                            bool dry_run, const AdminDone& done) {
+void begin_handover(const AdminSources& sources, const std::string& keyspace, const nlohmann::json& body, bool dry_run,
+                    const AdminDone& done) {
   KeyspaceRecord wanted{.strategy = {}, .name = keyspace};
   for (const nlohmann::json& prefix : body.at("prefixes")) wanted.rules.push_back({prefix.get<std::string>()});
   begin_key_move(sources, wanted, KeyMoveKind::kHandover, body, dry_run, done);

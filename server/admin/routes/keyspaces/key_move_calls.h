@@ -13,8 +13,8 @@ enum class KeyMoveKind : uint8_t { kPrefixMove, kConversion, kHandover };
 void begin_key_move(const AdminSources& sources, const KeyspaceRecord& wanted, KeyMoveKind kind,
                     const nlohmann::json& body, bool dry_run, const AdminDone& done);
 // The same for the `prefixes` of `body`, which move into an existing keyspace.
-void begin_handover(const AdminSources& sources, const std::string& keyspace, const nlohmann::json& body,
-                            bool dry_run, const AdminDone& done);
+void begin_handover(const AdminSources& sources, const std::string& keyspace, const nlohmann::json& body, bool dry_run,
+                    const AdminDone& done);
 // Moves all keys to another database number, which needs no job. Answers 200 with the consequences.
 void renumber_keyspace(const AdminSources& sources, const std::string& keyspace, const nlohmann::json& body,
                        bool dry_run, const AdminDone& done);

@@ -12,6 +12,7 @@ from typing import Callable
 
 from harness.cluster import Cluster, Node, expect
 from harness.lab import Lab
+from harness.operations import create_keyspace, order
 from harness.resp import Client, Error, encode
 
 from .. import loads
@@ -55,6 +56,20 @@ def any_keys(run: Run) -> None:
         for target in targets.values():
             loads.strings(target.port)
         run.race(name, [(target, Load(side, "MGET" + f" key:{R}" * 10)) for side, target in targets.items()])
+
+
+def across_keyspaces(run: Run) -> None:
+    """CPU time of a transfer between keys of two keyspaces, vs. two ranges of one keyspace"""
+    # Both sides use two ranges, whose leaders are on the same node.
+    cluster = run.servers.cluster(3, {"cluster.ranges": 2, "cluster.balance": False})
+    create_keyspace(cluster, name="other", ranges=1, prefixes=["other:"])
+    expect(cluster.range_of("{a}")["id"] != cluster.range_of("{b}")["id"], "the tags lie in one range")
+    for row in (cluster.range_of(key) for key in ("{a}", "{b}", "other:")):
+        if row["leader"]["node"] != 1:
+            order(cluster, f"/v1/ranges/{row['id']}/transfer?to=1")
+    for name, command in (("script", f"EVAL {shlex.quote(MONEY)} 2 %s %s 5"), ("MULTI", "MULTI ; DECRBY %s 5 ; INCRBY %s 5 ; EXEC")):
+        sides = {"two keyspaces": f"other:{{b}}{R}", "two ranges": f"plain:{{b}}{R}"}
+        run.race(name, [(target_of(cluster), Load(side, command % (f"{{a}}{R}", key), may_miss=True)) for side, key in sides.items()], figure="cpu_us")
 
 
 def undeclared_keys(client: Client, keys: int) -> Figures:

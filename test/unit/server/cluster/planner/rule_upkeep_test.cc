@@ -236,7 +236,9 @@ TEST_CASE("a move into an existing keyspace leaves no trace if it is cancelled, 
 
   const auto begin_and_await_copy = [&] {
     cluster.begin_job(Request::Kind::kMovePrefixes, wanted);
-    const auto has_copied = [&] { return !cluster.moves().running || cluster.moves().running->stage >= KeyMove::Stage::kChecking; };
+    const auto has_copied = [&] {
+      return !cluster.moves().running || cluster.moves().running->stage >= KeyMove::Stage::kChecking;
+    };
     while (!has_copied()) cluster.h.run_for(20 * kMicrosecond);
     REQUIRE(cluster.moves().running);
   };
