@@ -8,10 +8,10 @@ namespace cairn::storage {
 namespace {
 
 // Where a span ends, or whether it does at all.
-bool ends_before(const std::string& end, const std::string& begin) { return !end.empty() && end <= begin; }
+bool ends_before(std::string_view end, std::string_view begin) { return !end.empty() && end <= begin; }
 
 struct Hull {
-  std::string begin, end;
+  SharedKey begin, end;
   bool any = false;
   void add(const SstableInfo& table) {
     if (!any) {
@@ -21,7 +21,7 @@ struct Hull {
       return;
     }
     begin = std::min(begin, table.span_begin);
-    if (!end.empty()) end = table.span_end.empty() ? std::string() : std::max(end, table.span_end);
+    if (!end.empty()) end = table.span_end.empty() ? SharedKey() : std::max(end, table.span_end);
   }
   bool touches(const SstableInfo& table) const {
     return any && !ends_before(table.span_end, begin) && !ends_before(end, table.span_begin);

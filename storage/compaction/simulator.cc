@@ -228,7 +228,7 @@ std::vector<SstableInfo> CompactionSimulator::cut(Rows rows, uint64_t run, uint3
   if (!tables.empty()) end_block();
   for (SstableInfo& info : tables) {
     info.largest = simulated_key(rows_[info.id].back().key);
-    info.span_end = info.largest + '\0';
+    info.span_end = std::string(info.largest) + '\0';
     if (info.tombstones + info.expiring == info.entries) info.dead_from_ms = info.max_expiry_ms;
   }
   return tables;

@@ -5,6 +5,7 @@
 #include <string>
 
 #include "base/types.h"
+#include "storage/compaction/shared_key.h"
 
 namespace cairn::storage {
 
@@ -12,8 +13,8 @@ struct SstableInfo {
   uint64_t id = 0;   // unique per node
   uint64_t run = 0;  // tables of one sorted run share it; of two versions of a key the one in the higher run is newer
   uint32_t level = 0;
-  std::string smallest;  // no row before it belongs to the tablet, even if the file has one (see `trimmed`)
-  std::string largest;   // The last row key, inclusive.
+  SharedKey smallest;  // no row before it belongs to the tablet, even if the file has one (see `trimmed`)
+  SharedKey largest;   // The last row key, inclusive.
   uint64_t bytes = 0;
   uint64_t entries = 0;
   uint64_t tombstones = 0;  // Counts both point and prefix tombstones.
@@ -27,6 +28,7 @@ struct SstableInfo {
   std::string end;
   bool shared = false;    // A split gave the rest of the file to another tablet.
   bool ingested = false;  // all of its rows count as written at max_sequence and max_time_ms, whatever the file says
+  std::string_view own_begin() const { return trimmed ? smallest.view() : begin; }  // Nothing before it counts.
   bool bounded() const { return shared || !begin.empty() || !end.empty(); }
 
   // Not in the manifest: found when the file is opened.
@@ -38,8 +40,8 @@ struct SstableInfo {
   uint64_t min_expiry_ms = 0;     // The earliest of those times.
   uint64_t max_expiry_ms = 0;
   uint64_t dead_from_ms = ~0ull;  // from then on every row is dead or a tombstone; ~0: never
-  std::string span_begin;         // first key that a row or a deleted prefix of the table may concern
-  std::string span_end;           // The exclusive end of that key span, or empty if it is unbounded.
+  SharedKey span_begin;           // first key that a row or a deleted prefix of the table may concern
+  SharedKey span_end;             // The exclusive end of that key span, or empty if it is unbounded.
 };
 
 // Whether at least three quarters of a block's rows are tombstones.

@@ -128,7 +128,7 @@ Result<TableProperties> SstableWriter::finish(uint64_t run, uint32_t level) {
   info.tombstones = properties_.point_tombstones + prefixes_.size();
   for (const auto& tombstone : prefixes_) {
     if (info.entries == 0 && info.smallest.empty()) info.smallest = tombstone.prefix;
-    if (info.entries == 0) info.largest = std::max(info.largest, tombstone.prefix);
+    if (info.entries == 0 && info.largest < tombstone.prefix) info.largest = tombstone.prefix;
     cover({tombstone.sequence, tombstone.sequence}, tombstone.time_ms);
   }
   if (!prefixes_.empty()) {

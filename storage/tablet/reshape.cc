@@ -34,7 +34,7 @@ Sides sides_of(const SstableInfo& info, const Sstable& table, const std::string&
     const bool right = behind.empty() || behind > key;
     if (right && (info.end.empty() || info.end > key)) sides.right_prefix = true;
     if (right && tombstone.prefix < key) sides.reaches_over = true;
-    const std::string& begin = std::max(tombstone.prefix, info.trimmed ? info.smallest : info.begin);
+    const std::string_view begin = tombstone.prefix > info.own_begin() ? tombstone.prefix : info.own_begin();
     if (begin < key && !sides.left_prefix) sides.left_prefix = begin;
   }
   return sides;
@@ -159,7 +159,7 @@ Result<void> ReshapeJob::add_right(const SstableInfo& info, const Sstable& table
   right.id = shared_->new_number();
   right.begin = key_;
   right.shared = true;
-  right.smallest = std::max(right.smallest, key_);
+  if (right.smallest < key_) right.smallest = key_;
   right.largest = std::max(right.largest, right.smallest);  // all that is left are deleted prefixes
   right.trimmed = right.smallest > table.info().smallest;
   const std::string path = sstable_path(shared_->sst_dir, right.id);

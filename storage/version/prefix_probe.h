@@ -22,7 +22,7 @@ class PrefixProbe {
   bool any_table(const Run& run, Test test) const {
     const auto first = std::ranges::lower_bound(run.infos, prefix_, {}, &SstableInfo::largest);
     for (auto i = static_cast<size_t>(first - run.infos.begin()); i < run.infos.size(); ++i) {
-      if (run.infos[i].smallest.compare(0, prefix_.size(), prefix_) > 0) break;
+      if (run.infos[i].smallest.view().compare(0, prefix_.size(), prefix_) > 0) break;
       const Sstable& table = *run.tables[i];
       if (group_hash_ && table.properties().filters_groups && !run.filters[i]->may_contain(*group_hash_)) continue;
       if (test(table)) return true;

@@ -34,11 +34,11 @@ void complete(SstableInfo& info, const Sstable& table) {
   const uint64_t rows_dead = table.properties().point_tombstones + whole.expiring;
   info.dead_from_ms = rows_dead == whole.entries ? whole.max_expiry_ms : ~0ull;
   info.span_begin = info.smallest;
-  info.span_end = info.largest + '\0';
-  if (const auto deleted = table.prefixes().extremes(info.trimmed ? info.smallest : info.begin, info.end)) {
+  info.span_end = std::string(info.largest) + '\0';
+  if (const auto deleted = table.prefixes().extremes(info.own_begin(), info.end)) {
     if (deleted->first < info.span_begin) info.span_begin = deleted->first;
     const std::string end = behind_prefix(deleted->second);
-    if (!info.span_end.empty()) info.span_end = end.empty() ? end : std::max(info.span_end, end);
+    if (!info.span_end.empty() && (end.empty() || end > info.span_end)) info.span_end = end;
   }
 }
 
@@ -46,7 +46,7 @@ void complete(SstableInfo& info, const Sstable& table) {
 
 bool concerns(const SstableInfo& info, std::string_view prefix) {
   if (!info.end.empty() && prefix >= info.end) return false;
-  const std::string& begin = info.trimmed ? info.smallest : info.begin;
+  const std::string_view begin = info.own_begin();
   if (begin.empty() || prefix >= begin) return true;
   const std::string behind = behind_prefix(prefix);
   return behind.empty() || behind > begin;
@@ -63,7 +63,7 @@ void Run::note_prefixes() {
   for (size_t i = 0; i < tables.size(); ++i) {
     if (tables[i]->prefixes().empty()) continue;
     const SstableInfo& info = infos[i];
-    prefixes.push_back({&tables[i]->prefixes(), info.trimmed ? info.smallest : info.begin, info.end});
+    prefixes.push_back({&tables[i]->prefixes(), info.own_begin(), info.end});
   }
 }
 
@@ -129,7 +129,7 @@ std::string middle_of(const Version& version) {
       for (uint32_t block = first; block < end; block += step) {
         const uint32_t last = std::min(block + step, end) - 1;
         const uint64_t bytes = table.handle(last).offset + table.handle(last).size - table.handle(block).offset;
-        samples.emplace_back(std::min(table.separator(last), info.largest), bytes);
+        samples.emplace_back(std::min(table.separator(last), std::string(info.largest)), bytes);
         all += bytes;
       }
     }

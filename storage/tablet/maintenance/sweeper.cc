@@ -24,8 +24,8 @@ uint64_t estimate_bytes_under_prefix(const Version& version, const std::string& 
   const std::string behind = behind_prefix(prefix);
   uint64_t bytes = 0;
   for (const Run& run : version.runs) {
-    auto i =
-        static_cast<size_t>(std::ranges::lower_bound(run.infos, prefix, {}, &SstableInfo::largest) - run.infos.begin());
+    auto i = static_cast<size_t>(
+        std::ranges::lower_bound(run.infos, std::string_view(prefix), {}, &SstableInfo::largest) - run.infos.begin());
     for (; i < run.infos.size() && (behind.empty() || run.infos[i].smallest < behind); ++i) {
       const Sstable& table = *run.tables[i];
       bytes += (behind.empty() ? table.data_bytes() : table.bytes_before(behind)) - table.bytes_before(prefix);

@@ -9,7 +9,7 @@
 
 namespace cairn::storage {
 namespace {
-constexpr uint64_t kDrawsPerTable = 48;
+constexpr uint64_t kDrawsPerTable = 48, kDrawnKeyBytesMax = 4096;
 
 // Larger rows are drawn more often.
 uint32_t pick_row_weighted_by_size(const Block& block, uint64_t random_value) {
@@ -80,7 +80,8 @@ Result<uint64_t> SampleJob::sample_table(const Run& run, size_t index) {
     row.key = key;
     CAIRN_TRY(RowFate fate, newer.fate_of(row));
     if (fate == RowFate::kLives && row.kind == OpKind::kDelete && !older.may_hold(key)) fate = RowFate::kDeleted;
-    sample.rows.emplace_back(std::move(key), fate);
+    // The key is only needed to look into the memtables. A table with one huge key would keep a copy for each draw.
+    sample.rows.emplace_back(key.size() <= kDrawnKeyBytesMax ? std::move(key) : std::string(), fate);
   }
   return bytes + newer.bytes_read();
 }

@@ -69,7 +69,7 @@ SstableInfo parse_table(const std::string& word, std::vector<uint64_t>& busy, st
     }
   }
   info.span_begin = info.smallest;
-  info.span_end = info.largest + '\0';
+  info.span_end = std::string(info.largest) + '\0';
   return info;
 }
 

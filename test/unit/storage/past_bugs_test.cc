@@ -35,7 +35,7 @@ void check_disjoint(const Tablet* tablet) {
   const std::vector<SstableInfo> tables = tablet->tables();
   for (size_t i = 1; i < tables.size(); ++i) {
     if (tables[i].run != tables[i - 1].run) continue;
-    INFO("run " << tables[i].run << ": " << tables[i - 1].largest << " and " << tables[i].smallest);
+    INFO("run " << tables[i].run << ": " << tables[i - 1].largest.view() << " and " << tables[i].smallest.view());
     REQUIRE(tables[i - 1].largest < tables[i].smallest);
   }
 }

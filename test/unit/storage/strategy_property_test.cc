@@ -16,7 +16,7 @@ std::string key_of(uint64_t n) {
 }
 
 bool share_a_key(const SstableInfo& a, const SstableInfo& b, const SstableInfo& c) {
-  const std::string& begin = std::max({a.span_begin, b.span_begin, c.span_begin});
+  const SharedKey begin = std::max({a.span_begin, b.span_begin, c.span_begin});
   for (const auto* table : {&a, &b, &c}) {
     if (!table->span_end.empty() && table->span_end <= begin) return false;
   }
@@ -75,8 +75,9 @@ class ModelTables {
       table.smallest = table.span_begin = key_of(key);
       key += random_.below(25);
       table.largest = key_of(key);
-      table.span_end =
-          random_.chance(0.02) && n == 1 ? "" : table.largest + '\0';  // a prefix up to the end of all keys
+      table.span_end = random_.chance(0.02) && n == 1
+                           ? ""
+                           : std::string(table.largest) + '\0';  // a prefix up to the end of all keys
       ++key;
       table.bytes = random_.between(1, unit);
       table.entries = random_.between(10, 1000);
@@ -105,7 +106,7 @@ class ModelTables {
       if (table.id == inputs.front().id) continue;
       whole.largest = std::max(whole.largest, table.largest);
       if (whole.span_end.empty() || table.span_end.empty()) {
-        whole.span_end.clear();
+        whole.span_end = SharedKey();
       } else {
         whole.span_end = std::max(whole.span_end, table.span_end);
       }

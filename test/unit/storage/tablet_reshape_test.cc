@@ -265,7 +265,7 @@ TEST_CASE("a view of which much is not its own is rewritten, and the file goes w
     CHECK(f.fs.status(f.path(id))->links == 1);
     CHECK_FALSE(f.tablet(3)->tables().at(0).bounded());
   }
-  f.check(2, {f.model.begin(), f.model.lower_bound(f.tablet(3)->tables().at(0).smallest)});
+  f.check(2, {f.model.begin(), f.model.lower_bound(std::string(f.tablet(3)->tables().at(0).smallest))});
 }
 
 TEST_CASE("a snapshot of a child holds what the child shows") {

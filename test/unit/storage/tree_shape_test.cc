@@ -23,7 +23,7 @@ std::vector<SstableInfo> some_tables(Random& random) {
       table.smallest = table.span_begin = std::string(1, static_cast<char>('0' + key));
       key += random.below(8);
       table.largest = std::string(1, static_cast<char>('0' + key++));
-      table.span_end = random.chance(0.05) && n == 1 ? "" : table.largest + '\0';
+      table.span_end = random.chance(0.05) && n == 1 ? "" : std::string(table.largest) + '\0';
       table.bytes = random.between(1, 100 << 20);
       table.entries = 100;
       table.tombstones = random.chance(0.4) ? random.below(100) : 0;
