@@ -37,27 +37,17 @@ Result<void> check_target_can_serve(const Directory& directory, const std::strin
   return {};
 }
 
-// The prefix is either that of a rule of the source, or gets a new rule.
-Result<void> check_source_can_give(const Directory& directory, const std::string& prefix, KeyspaceId source) {
-  const KeyspaceRecord& record = directory.keyspace(source);
-  if (const auto rule = std::ranges::find(record.rules, prefix, &PrefixRule::prefix); rule != record.rules.end()) {
-    if (rule->is_confirmed) return {};
-    return handover_refusal("the rule is from an earlier release; run `cairnd keyspace confirm-prefixes {}` first",
-                            record.name);
-  }
-  for (const auto& [id, other] : directory.keyspaces()) {
-    for (const PrefixRule& rule : other.rules) {
-      if (!rule.prefix.starts_with(prefix)) continue;
-      return handover_refusal("the prefix {} overlaps with the prefix {} of keyspace {}", sharding::quoted(prefix),
-                              sharding::quoted(rule.prefix), other.name);
-    }
-  }
-  return {};
+// Users of database 0 and its FLUSHDB would otherwise reach the keys without the operator's consent.
+Result<void> check_rule_is_confirmed(const KeyspaceRecord& source, const std::string& prefix) {
+  const auto rule = std::ranges::find(source.rules, prefix, &PrefixRule::prefix);
+  if (rule == source.rules.end() || rule->is_confirmed) return {};
+  return handover_refusal("the rule is from an earlier release; run `cairnd keyspace confirm-prefixes {}` first",
+                          source.name);
 }
 
 Result<void> check_handover_of(const Directory& directory, const std::string& prefix, KeyspaceId source,
                                KeyspaceId target) {
-  CAIRN_TRY_VOID(check_source_can_give(directory, prefix, source));
+  CAIRN_TRY_VOID(check_rule_is_confirmed(directory.keyspace(source), prefix));
   CAIRN_TRY_VOID(check_target_can_serve(directory, prefix, target));
   for (const KeyspaceId keyspace : {source, target}) {
     if (const search::Definition* index = index_conflicting_with_prefix(directory, keyspace, prefix)) {

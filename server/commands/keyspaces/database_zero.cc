@@ -11,7 +11,7 @@ bool has_positions(KeyspaceId keyspace) { return !is_ordered(keyspace) && !is_co
 
 const DatabaseZero::Route* DatabaseZero::route_of(std::string_view key) const {
   for (const Route& route : routes | std::views::reverse) {
-    if (key.starts_with(route.prefix)) return &route;
+    if (key.starts_with(route.prefix) && !route.is_pending) return &route;
   }
   return nullptr;
 }
@@ -23,14 +23,18 @@ KeyspaceId DatabaseZero::keyspace_of(std::string_view key) const {
 
 bool DatabaseZero::shows(KeyspaceId keyspace, std::string_view key) const {
   const Route* route = route_of(key);
-  return route != nullptr ? route->keyspace == keyspace && !route->is_hidden : is_default(keyspace);
+  if (route != nullptr ? route->keyspace == keyspace && !route->is_hidden : is_default(keyspace)) return true;
+  return std::ranges::any_of(routes, [&](const Route& one) {
+    return one.is_pending && one.keyspace == keyspace && key.starts_with(one.prefix);
+  });
 }
 
 std::vector<KeyspaceId> DatabaseZero::keyspaces_of_prefix(std::string_view head) const {
   std::vector<KeyspaceId> keyspaces;
   if (const KeyspaceId own = keyspace_of(head); shows(own, head)) keyspaces.push_back(own);
   for (const Route& route : routes) {
-    if (route.prefix.starts_with(head) && !route.is_hidden) keyspaces.push_back(route.keyspace);
+    const bool may_match = route.prefix.starts_with(head) || (route.is_pending && head.starts_with(route.prefix));
+    if (may_match && !route.is_hidden) keyspaces.push_back(route.keyspace);
   }
   std::ranges::sort(keyspaces);
   keyspaces.erase(std::ranges::unique(keyspaces).begin(), keyspaces.end());

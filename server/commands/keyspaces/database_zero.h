@@ -21,12 +21,14 @@ struct DatabaseZero {
     bool is_confirmed = true;
     bool has_leader = true;  // False: the keyspace is eventually consistent.
     bool is_hidden = false;  // The user who lists keys has no access to these.
+    // The rule takes no key yet, as far as this node knows. But it may have become active, so listings look there too.
+    bool is_pending = false;
   };
   // A longer prefix comes after the one that it refines. There are no routes below kDatabaseZeroLevel.
   std::vector<Route> routes;
   uint64_t switches = 0;  // How many key moves have switched.
 
-  const Route* route_of(std::string_view key) const;  // Null: no rule takes the key.
+  const Route* route_of(std::string_view key) const;  // Null: no active rule takes the key.
   KeyspaceId keyspace_of(std::string_view key) const;
   // Whether a listing shows a key that it has found in `keyspace`. A keyspace may also hold keys that were written
   // under its own number, and the old rows of keys that have moved.

@@ -47,7 +47,7 @@ RangeWalk::Ask DatabaseCommands::page_asker(const ReplyTarget& client, Lister li
 std::string DatabaseCommands::known_fences_word(KeyspaceId keyspace, Lister lister) const {
   if (node_.level() < kDatabaseZeroLevel || (lister != Lister::kDatabase && !is_default(keyspace))) return {};
   const std::vector<std::string> known =
-      lister >= Lister::kNode ? std::vector<std::string>(1) : known_fences_of(node_, keyspace);
+      lister >= Lister::kNode ? std::vector<std::string>(1) : known_fences_of(node_, keyspace, hub_.keyspaces.switches);
   return known.empty() && is_default(keyspace) ? "" : encode_known_fences(known);
 }
 

@@ -60,7 +60,8 @@ class TimeSeriesCommandRunner::Searching : public std::enable_shared_from_this<S
       const KeyspaceId taker = choices_.keyspace_of(selected_, rule.prefix);
       if (!consensus::is_convergent(taker)) keyspaces_.insert(taker);
     }
-    for (const KeyspaceId keyspace : keyspaces_) given_prefixes_[keyspace] = known_fences_of(owner.node_, keyspace);
+    for (const KeyspaceId keyspace : keyspaces_)
+      given_prefixes_[keyspace] = known_fences_of(owner.node_, keyspace, choices_.switches);
   }
 
   void ask_next_keyspace() {

@@ -43,6 +43,21 @@ bool is_minority(Consistency level, size_t replicas) {
     return (level == Consistency::kTwo ? 2U : 3U) <= replicas / 2;
   return level == Consistency::kOne && replicas > 1;
 }
+
+DatabaseZero database_zero_with_pending_rules(const KeyspaceChoices& choices, const Directory& directory) {
+  DatabaseZero database = choices.make_database_zero([](KeyspaceId id) { return consensus::is_convergent(id); });
+  for (const auto& [id, record] : directory.keyspaces()) {
+    for (const PrefixRule& rule : record.rules) {
+      if (rule.state != PrefixRule::State::kFenced || !rule.is_confirmed) continue;
+      database.routes.push_back({.prefix = rule.prefix,
+                                 .keyspace = id,
+                                 .number = record.number,
+                                 .has_leader = !consensus::is_convergent(id),
+                                 .is_pending = true});
+    }
+  }
+  return database;
+}
 }  // namespace
 
 std::string_view SystemRowStore::value(Name name) const {
@@ -97,8 +112,7 @@ void SystemRowStore::reload_settings_from_directory() {
   counters_.keyspaces.forget_if(is_deleted);
   hub_.keyspace_times.forget_if(is_deleted);
   if (node_.level() >= kDatabaseZeroLevel)
-    choices.database_zero = std::make_shared<DatabaseZero>(
-        choices.make_database_zero([](KeyspaceId id) { return consensus::is_convergent(id); }));
+    choices.database_zero = std::make_shared<DatabaseZero>(database_zero_with_pending_rules(choices, node_.directory));
   pub_sub_.shared_audience()->set_database_zero(choices.database_zero);
   if (!std::exchange(hub_.keyspaces, std::move(choices)).known) loop_.run_later([this] { hub_.resume_postponed(); });
   import_watch_.on_settings_reloaded();

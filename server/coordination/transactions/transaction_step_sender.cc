@@ -43,7 +43,9 @@ RangeKey decode_range_key(std::string_view transaction, std::string_view encoded
   return {CAIRN_PLANTED("intent-asks-own-keyspace") ? own_keyspace : keyspace, std::string(in.rest())};
 }
 
-std::vector<std::string> known_fences_of(const NodeState& node, KeyspaceId keyspace) {
+std::vector<std::string> known_fences_of(const NodeState& node, KeyspaceId keyspace, uint64_t switches) {
+  // The directory changes a moment before the routes of the sessions do.
+  if (node.directory.key_moves().switches != switches) return {};
   std::vector<std::string> prefixes = fenced_prefixes_of(node.directory, keyspace);
   if (const std::optional<KeyMove>& move = node.directory.key_moves().running;
       move && move->source == keyspace && !move->has_switched())
@@ -85,8 +87,7 @@ std::optional<RangeId> TransactionStepSender::range_of(std::string_view key) con
 }
 
 bool TransactionStepSender::knows_fences(std::span<const std::string> fenced, uint64_t switches) const {
-  return fenced.empty() || (node_->directory.key_moves().switches == switches &&
-                            knows_all_fences(encode_known_fences(known_fences_of(*node_, keyspace_)), fenced));
+  return fenced.empty() || knows_all_fences(encode_known_fences(known_fences_of(*node_, keyspace_, switches)), fenced);
 }
 
 void TransactionStepSender::send(const CommandSpec& spec, std::string_view key, const TransactionStep& step,

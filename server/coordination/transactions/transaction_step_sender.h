@@ -24,8 +24,8 @@ inline constexpr char kAcrossKeyspacesMark = 1;
 std::string encode_range_key(std::string_view transaction, const RangeKey& range);
 RangeKey decode_range_key(std::string_view transaction, std::string_view encoded, KeyspaceId own_keyspace);
 // Returns the prefixes that the keyspace has given away as far as this node knows, or that a pending rule has found no
-// keys for. See known_fences.h.
-std::vector<std::string> known_fences_of(const NodeState& node, KeyspaceId keyspace);
+// keys for. See known_fences.h. `switches` is that of the routes which the caller follows.
+std::vector<std::string> known_fences_of(const NodeState& node, KeyspaceId keyspace, uint64_t switches);
 // Returns for how long a command waits until this node learns where its keys have moved. A node that is cut off from
 // the system range never does.
 Duration patience_with_moves(const NodeState& node);

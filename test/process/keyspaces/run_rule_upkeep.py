@@ -107,18 +107,21 @@ def way_back(workspace: Workspace) -> None:
     move = "keyspace move-prefix --yes --prefix %s --to %s"
     for prefix, target, reason in ("page:", "pages", "already"), ("page:1", "default", "back first"), ("page:", "none", "no keyspace"):
         site.run(move % (prefix, target), code=1, says=reason)
-    site.run(move % ("pgae:", "default"))
+
+    def move_and_await_backup(prefix: str, target: str) -> None:
+        backups = len(site.ids())
+        site.run(move % (prefix, target), says="After SELECT")
+        wait_for(lambda: len(site.ids()) > backups and not site.get("jobs"), "the backup after the move")
+        expect("loss" not in site.run("backup list"), "the keys count as lost")
+    move_and_await_backup("pgae:", "default")
     for target, keys in ("other", 2005), ("default", 0):
-        site.run(move % ("page:", target), says="After SELECT")
+        move_and_await_backup("page:", target)
         expect(site.contents(0) == before and site.call("DBSIZE", database=17) == keys, "the keys in " + target)
         expect(site.call("TS.QUERYINDEX", "kind=page") == [b"page:series"], "the series in " + target)
     found = site.get("keyspaces/pages")
     expect((found["prefixes"], found["former_prefixes"]) == (["log:"], ["pgae:", "page:"]), str(found))
     expect(site.call("KEYS", "*", database=16) == [b"log:1"] and "moved out" in site.call("GET", "page:1", database=16), "the old keyspace")
-    wait_for(lambda: len(site.ids()) > 1 and not [job for job in site.get("jobs") if job["state"] == "running"], "a backup after the move")
-    site.run("backup create")
-    expect("loss" not in site.run("backup list"), "the keys count as lost")
-    for backup in max(site.ids()), earlier:
+    for backup in "latest", earlier:
         site.send([("DEL", "page:1", "page:ranks")])
         site.run("backup restore %s --replace --yes" % backup)
         expect(site.contents(0) == before, "the restore of " + backup)

@@ -270,7 +270,7 @@ TEST_CASE("a prefix moves only where the rules can express it, and takes the lon
   CHECK_THAT(refusal("page:hot:", "default"), Catch::Contains("move that prefix back first"));
   CHECK_THAT(refusal("page:", "hot"), Catch::Contains("has the longer prefix"));
   CHECK_THAT(refusal("page:", "pages"), Catch::Contains("already"));
-  CHECK_THAT(refusal("pa", "hot"), Catch::Contains("overlaps"));
+  CHECK_THAT(refusal("pa", "hot"), Catch::Contains("has the longer prefix"));
   KeyspaceRecord wanted = cluster.way_back;
   for (const char* prefix : {"page:", "page:hot:"}) {
     wanted.rules = {{prefix}};
