@@ -132,6 +132,12 @@ class RestoreChecks : Restoration {
   // The planner would refuse such a rule only after the restore has made its keyspace.
   Result<void> check_no_overlap(const std::string& prefix, KeyspaceId saved) const {
     for (const auto& [id, record] : live_.keyspaces()) {
+      for (const std::string& former : record.former_prefixes) {
+        if (record.name != name_of(saved) || !prefix.starts_with(former) || prefix == former) continue;
+        return restore_rejected_error(
+            "keyspace {} has given up the prefix {} since. Delete it first, or restore with --keyspace and --as",
+            record.name, sharding::quoted(former));
+      }
       for (const PrefixRule& rule : record.rules) {
         if (!rule.prefix.starts_with(prefix) || (rule.prefix == prefix && record.name == name_of(saved))) continue;
         return restore_rejected_error(

@@ -85,7 +85,7 @@ class KeyMoveStart {
     CAIRN_TRY_VOID(check_retention_is_no_longer(record.retention_ms));
     if (directory_.import_of(*target) != 0)
       return key_move_refusal("keyspace {} follows an import; wait for its end, or abort it", wanted.name);
-    if (record.limit.max_bytes != 0 && record.limit.policy == EvictionPolicy::kNoEviction &&
+    if (record.limit.max_bytes != 0 && !is_cache(record.limit) &&
         facts_.bytes_of(*target) + facts_.bytes_of(move_.source) > record.limit.max_bytes)
       return key_move_refusal("the keys may not fit into the size limit of keyspace {}; raise it first", wanted.name);
     describe_prefix_move(wanted.name);

@@ -8,6 +8,7 @@
 
 #include "server/commands/acl/required_permissions.h"
 #include "server/commands/info/command_info.h"
+#include "server/commands/keys.h"
 #include "server/commands/options.h"
 #include "server/commands/trace.h"
 #include "server/resp/error_texts.h"
@@ -127,13 +128,22 @@ class Hearing {
         return prefix({}, command_.spec->session == SessionCommand::kImport ? kReadsAndWrites : kReads) &&
                (!selector_.databases() ||
                 std::ranges::all_of(context_.databases_of_rules(), [&](uint32_t one) { return database(one); }));
-      case RequiredPermissions::Unnamed::kInterval:
-        return database_of(argv_[1]) && database_of(argv_[2]) &&
-               prefix(common_prefix_of_key_range(argv_[1], argv_[2]), kReads);
+      case RequiredPermissions::Unnamed::kInterval: {
+        // Beyond the prefix of a rule, the interval has keys of that rule's keyspace that are not in database 0.
+        const std::string head(common_prefix_of_key_range(argv_[1], argv_[2]));
+        const auto allows_bound = [&](std::string_view bound) {
+          if (!selector_.databases() || context_.is_also_in_database_zero(head)) return database_of(bound);
+          return database(context_.database_of(bound));
+        };
+        return allows_bound(argv_[1]) && allows_bound(argv_[2]) && prefix(head, kReads);
+      }
       case RequiredPermissions::Unnamed::kSortPatterns: {
         const std::string_view option =
             selector_.allows_all_keys_with_prefix({}, kReads) ? "" : first_sort_by_or_get_option(argv_);
-        return option.empty() || deny(Reason::kSortPattern, option);
+        if (!option.empty()) return deny(Reason::kSortPattern, option);
+        return !selector_.databases() || sort_pattern_prefixes(*command_.spec, argv_).empty() ||
+               std::ranges::all_of(context_.index_prefixes(command_),
+                                   [&](const auto& head) { return database_of(head); });
       }
       case RequiredPermissions::Unnamed::kIndex: break;
     }

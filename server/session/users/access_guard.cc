@@ -5,6 +5,7 @@
 #include "consensus/protocol.h"
 #include "server/commands/acl/secrets.h"
 #include "server/commands/acl/user_table.h"
+#include "server/commands/keys.h"
 #include "server/commands/search/definition.h"
 #include "server/commands/trace.h"
 
@@ -47,6 +48,17 @@ class ConnectionContext final : public acl::AccessContext {
   }
 
   acl::Words index_prefixes(const Invocation& command) const override {
+    // A pattern of SORT reaches the keys of all rules whose prefixes begin as it does.
+    if (reads_by_pattern(*command.spec)) {
+      acl::Words prefixes;
+      for (const std::string_view head : sort_pattern_prefixes(*command.spec, command.argv)) {
+        prefixes.emplace_back(head);
+        for (const KeyspaceChoices::Rule& rule : keyspaces_.rules) {
+          if (rule.prefix.starts_with(head)) prefixes.push_back(rule.prefix);
+        }
+      }
+      return prefixes;
+    }
     const std::string_view name = command.spec->name;
     acl::Words prefixes;
     const auto add = [&prefixes](const acl::Words& more) {

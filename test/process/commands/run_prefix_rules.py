@@ -266,6 +266,14 @@ def users(workspace: Any) -> None:
               (("EVAL", "return redis.call('GET', KEYS[1])", 1, "a:1"), b"1"), (("EVAL", "return redis.call('GET', 'b:c:1')", 1, "a:1"), b"2"),
               (("SELECT", 20), "NOPERM"), (("AUTH", "one", "secret"), b"OK"), (("GET", "a:1"), "NOPERM"),
               (("EVAL", "return redis.call('GET', 'a:1')", 0), "ERR ACL failure"))
+        # Patterns and intervals reach keys that the command does not name.
+        cluster.send([("ACL", "SETUSER", "rule", "on", ">secret", "~*", "+@all", "db=21"), ("RPUSH", "b:list", 1), ("MSET", "plain1", 4, "b:1", 5)])
+        cluster.call("SET", "stranger", 1, database=21)
+        sort = "return redis.call('SORT', KEYS[1], 'GET', ARGV[1])"
+        check(client, (("AUTH", "rule", "secret"), b"OK"), (("SORT", "b:list", "GET", "plain*"), "NOPERM"), (("SORT", "b:list", "GET", "b:*"), "NOPERM"),
+              (("EVAL", sort, 1, "b:list", "plain*"), "ERR ACL failure"), (("SORT", "b:list", "GET", "b:x*"), [None]),
+              (("AUTH", "zero", "secret"), b"OK"), (("SORT", "b:list", "GET", "plain*", "GET", "b:*"), [b"4", b"5"]),
+              (("EVAL", sort, 1, "b:list", "plain*"), [b"4"]), (("CAIRN.RANGE", "b:", "+"), "NOPERM"), (("CAIRN.RANGE", "b:0", "b:2"), [b"b:1"]))
 
 
 def settings(workspace: Any) -> None:
