@@ -183,9 +183,11 @@ TEST_CASE("cursors and options of SCAN are read as Redis reads them") {
     CHECK(h({"SCAN", cursor}) == "-ERR invalid cursor\r\n");
     CHECK(h({"HSCAN", "nothing", cursor}) == "-ERR invalid cursor\r\n");
   }
-  for (const char* cursor : {"70368744177664", "9007199254740993", "18446744073709551615", "-1"}) {
+  for (const char* cursor : {"2322168557862912", "9007199254740993", "18446744073709551615", "-1"}) {
     CHECK(h({"SCAN", cursor}) == kEmpty);
   }
+  // This cursor has the stamp of a database 0 with prefix rules. The keys may have moved back, so it starts over.
+  CHECK(page(h, {"SCAN", "70368744177665"}).items.size() == 1);
   CHECK(page(h, {"SCAN", "+0"}).items.size() == 1);
   CHECK(page(h, {"SCAN", ""}).items.size() == 1);
   CHECK(h({"SCAN", "0", "COUNT", "0"}) == kSyntax);
