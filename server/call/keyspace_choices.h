@@ -6,6 +6,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -28,6 +29,13 @@ struct Selection {
 // leaves the node and which no range has.
 constexpr KeyspaceId placeholder_keyspace(uint32_t number) { return {kDatabaseOfDefault | number}; }
 constexpr bool is_placeholder_keyspace(KeyspaceId keyspace) { return (keyspace.value & kDatabaseOfDefault) != 0; }
+
+// For each keyspace, the prefixes that its ranges may refuse without a key being missed (known_fences.h).
+using KnownFences = std::map<KeyspaceId, std::vector<std::string>>;
+inline std::span<const std::string> known_fences_of(const KnownFences& fences, KeyspaceId keyspace) {
+  const auto found = fences.find(keyspace);
+  return found != fences.end() ? found->second : std::span<const std::string>();
+}
 
 // What a node's sessions know of the cluster's keyspaces.
 struct KeyspaceChoices {
@@ -62,10 +70,15 @@ struct KeyspaceChoices {
   std::map<KeyspaceId, std::string> imports;
   std::vector<KeyspaceId> with_feed;
   std::vector<Rule> rules;  // Sorted by prefix, so a longer prefix comes after the one that it refines.
+  // The rules that take no key yet, as far as this node knows. Their keys are already refused by `from`, and another
+  // node may know them as active, so listings look there too.
+  std::vector<Rule> pending_rules;
   std::vector<std::pair<KeyspaceId, std::string>> former_prefixes;  // See KeyspaceRecord::former_prefixes.
   bool known = true;  // False while a node that has started has not read its keyspaces yet.
   // What make_database_zero() has returned. It is never null, and commands keep it while they run.
   std::shared_ptr<const DatabaseZero> database_zero = std::make_shared<DatabaseZero>();
+  // The prefixes of `rules`, `pending_rules` and `former_prefixes`, for requests that list keys. It is never null.
+  std::shared_ptr<const KnownFences> known_fences = std::make_shared<KnownFences>();
 
   KeyspaceId successor_of(KeyspaceId keyspace) const {
     const auto found = successors.find(keyspace);
@@ -86,6 +99,16 @@ struct KeyspaceChoices {
     return keyspace;
   }
   bool stays_in(KeyspaceId keyspace, std::string_view key) const { return keyspace_of({0, keyspace}, key) == keyspace; }
+  // Whether the pending rule will take keys from a connection with this SELECT.
+  bool concerns(const Rule& pending, const Selection& selected) const {
+    return selected.database == 0 && keyspace_of(selected, pending.prefix) == pending.from;
+  }
+  uint32_t number_of(KeyspaceId keyspace, uint32_t if_unknown) const {
+    for (const auto& [number, id] : by_number) {
+      if (id == keyspace) return number;
+    }
+    return is_default(keyspace) ? 0 : if_unknown;
+  }
   DatabaseZero make_database_zero(bool (*is_convergent)(KeyspaceId)) const {
     DatabaseZero database{.routes = {}, .switches = switches};
     for (const Rule& last : rules) {
@@ -96,8 +119,15 @@ struct KeyspaceChoices {
         route.is_confirmed = route.is_confirmed && rule.is_confirmed;
       }
       route.has_leader = !is_convergent(route.keyspace);
-      const auto numbered = std::ranges::find(by_number, route.keyspace, [](const auto& one) { return one.second; });
-      route.number = numbered != by_number.end() ? numbered->first : 0;
+      route.number = number_of(route.keyspace, 0);
+    }
+    for (const Rule& rule : pending_rules) {
+      if (!rule.is_confirmed) continue;
+      database.routes.push_back({.prefix = rule.prefix,
+                                 .keyspace = rule.to,
+                                 .number = number_of(rule.to, 0),
+                                 .has_leader = !is_convergent(rule.to),
+                                 .is_pending = true});
     }
     return database;
   }

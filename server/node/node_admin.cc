@@ -27,6 +27,15 @@ namespace {
 // How long to wait for a committed change of the system range to be applied on this node.
 constexpr Duration kSeenHere = 3 * kSecond;
 constexpr Duration kRulesAwaited = 3 * kSecond;
+
+std::vector<uint64_t> other_members_except(const Directory& directory, NodeId own, std::span<const NodeId> left_out) {
+  std::vector<uint64_t> members;
+  for (const auto& [node, record] : directory.nodes()) {
+    if (node != own && record.membership != Membership::kGone && !std::ranges::contains(left_out, node))
+      members.push_back(node.value);
+  }
+  return members;
+}
 }  // namespace
 
 const std::string& NodeAdmin::data_dir() const { return state_.options.data_dir; }
@@ -238,15 +247,21 @@ void NodeAdmin::submit_operator_request(const Request& request, bool dry_run, st
     return done(plan_result_to_resp_reply(plan_operator_request(request, planner_.build_planner_input())));
   // A repeated decommission reuses the job id of the cancelled one. So before the answer, all nodes must have dropped
   // the old result. After a renumbering, no node may serve the keyspace under its old number.
-  const bool awaits_all_nodes =
-      request.kind == Request::Kind::kRenumberKeyspace ||
-      (request.kind == Request::Kind::kDecommission && job_history_.find(decommission_job_id(request.node)));
-  data_plane_.system_rows().submit_to_system_leader(
-      request, [this, awaits_all_nodes, done = std::move(done)](std::string_view reply) {
-        if (!awaits_all_nodes || !reply.starts_with('+')) return done(std::string(reply));
-        data_plane_.system_rows().await_visible_on_all_nodes(
-            [done, granted = std::string(reply)](std::string_view) { done(granted); });
-      });
+  const bool renumbers = request.kind == Request::Kind::kRenumberKeyspace;
+  const bool awaits_all_nodes = renumbers || (request.kind == Request::Kind::kDecommission &&
+                                              job_history_.find(decommission_job_id(request.node)));
+  data_plane_.system_rows().submit_to_system_leader(request, [=, this, done = std::move(done)](std::string_view reply) {
+    if (!awaits_all_nodes || !reply.starts_with('+')) return done(std::string(reply));
+    data_plane_.system_rows().collect_confirmations(
+        [=, this, granted = std::string(reply)](const std::vector<NodeId>& confirmed) {
+          const std::vector<uint64_t> silent = other_members_except(directory(), state_.identity.node, confirmed);
+          if (!renumbers || silent.empty()) return done(granted);
+          done(fmt::format(
+              "-INDETERMINATE the keyspace has its new number, but node {} has not confirmed it. Until such a node is "
+              "reachable again, its clients may still reach the keyspace by the old one\r\n",
+              fmt::join(silent, ", ")));
+        });
+  });
 }
 
 Result<DirectoryChange> NodeAdmin::plan_request_without_applying(const Request& request) const {

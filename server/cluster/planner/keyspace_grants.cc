@@ -196,8 +196,9 @@ class KeyspaceGrant {
     }
     if (wanted_.number != 0 && wanted_.number < kDatabases)
       return keyspace_request_error("the numbers below {} belong to applications", kDatabases);
+    // That check does not help a node that has missed the rule too, and eventually consistent keyspaces skip it.
     for (const auto& [node, member] : directory_.nodes()) {
-      if (consensus::is_convergent(id) && member.membership != Membership::kGone && !facts_.reaches(node))
+      if (member.membership != Membership::kGone && !facts_.reaches(node))
         return keyspace_request_error("node {} does not answer, and would keep using the old number", node.value);
     }
     CAIRN_TRY_VOID(check_no_job_uses_number(id));
@@ -426,25 +427,6 @@ class KeyspaceGrant {
   RangeChangeOrders edits_;
 };
 
-std::map<KeyspaceId, std::vector<std::string>> fenced_prefixes_by_keyspace(const Directory& directory) {
-  std::map<KeyspaceId, std::vector<std::string>> fences;
-  for (const auto& [id, record] : directory.keyspaces()) {
-    for (const PrefixRule& rule : record.rules) {
-      if (rule.state != PrefixRule::State::kAsked) fences[rule.from].push_back(rule.prefix);
-    }
-    if (!record.former_prefixes.empty()) fences[id].append_range(record.former_prefixes);
-  }
-  if (const std::optional<KeyMove>& move = directory.key_moves().running; move && !move->has_switched()) {
-    if (move->is_conversion()) fences[move->target] = fences[move->source];
-    if (move->has_live_target()) fences[move->target].append_range(move->prefixes);
-    if (move->stage == KeyMove::Stage::kFencing) fences[move->source].append_range(move->prefixes);
-  }
-  for (auto& [id, prefixes] : fences) {
-    std::ranges::sort(prefixes);
-    prefixes.erase(std::ranges::unique(prefixes).begin(), prefixes.end());
-  }
-  return fences;
-}
 }  // namespace
 
 Result<void> check_keyspace_name(std::string_view name) {
@@ -536,6 +518,26 @@ void remove_keyspace_and_ranges(const Directory& directory, KeyspaceId keyspace,
   if (edits.change.cluster) edits.change.cluster->last_range = edits.allocate_range_id();
   edits.change.keyspaces[keyspace] = std::nullopt;
   for (const auto& span : directory.range_map().spans(keyspace)) edits.change.ranges[span.range] = std::nullopt;
+}
+
+std::map<KeyspaceId, std::vector<std::string>> fenced_prefixes_by_keyspace(const Directory& directory) {
+  std::map<KeyspaceId, std::vector<std::string>> fences;
+  for (const auto& [id, record] : directory.keyspaces()) {
+    for (const PrefixRule& rule : record.rules) {
+      if (rule.state != PrefixRule::State::kAsked) fences[rule.from].push_back(rule.prefix);
+    }
+    if (!record.former_prefixes.empty()) fences[id].append_range(record.former_prefixes);
+  }
+  if (const std::optional<KeyMove>& move = directory.key_moves().running; move && !move->has_switched()) {
+    if (move->is_conversion()) fences[move->target] = fences[move->source];
+    if (move->has_live_target()) fences[move->target].append_range(move->prefixes);
+    if (move->stage == KeyMove::Stage::kFencing) fences[move->source].append_range(move->prefixes);
+  }
+  for (auto& [id, prefixes] : fences) {
+    std::ranges::sort(prefixes);
+    prefixes.erase(std::ranges::unique(prefixes).begin(), prefixes.end());
+  }
+  return fences;
 }
 
 std::vector<std::string> fenced_prefixes_of(const Directory& directory, KeyspaceId keyspace) {

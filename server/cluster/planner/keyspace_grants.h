@@ -47,6 +47,7 @@ void remove_keyspace_and_ranges(const Directory& directory, KeyspaceId keyspace,
 
 // The sorted key prefixes that the ranges of the keyspace have to refuse.
 std::vector<std::string> fenced_prefixes_of(const Directory& directory, KeyspaceId keyspace);
+std::map<KeyspaceId, std::vector<std::string>> fenced_prefixes_by_keyspace(const Directory& directory);
 // Plans an update of each range that does not yet refuse exactly the key prefixes which rules send to other keyspaces,
 // or whose indexes, feed or number differ from those of its keyspace.
 void propagate_keyspace_rules_to_ranges(const Directory& directory, RangeChangeOrders& edits);

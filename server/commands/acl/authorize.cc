@@ -75,6 +75,12 @@ class Hearing {
            database(context_.database_of(key));
   }
 
+  // The keys with a prefix include those of all rules whose prefixes begin with it.
+  bool databases_of_prefix(std::string_view head) {
+    const auto allows = [&](const std::string& ruled) { return !ruled.starts_with(head) || database_of(ruled); };
+    return database_of(head) && std::ranges::all_of(context_.prefixes_of_rules(), allows);
+  }
+
   bool named_databases() {
     switch (needs_.databases) {
       case RequiredPermissions::Databases::kNone:
@@ -141,9 +147,9 @@ class Hearing {
         const std::string_view option =
             selector_.allows_all_keys_with_prefix({}, kReads) ? "" : first_sort_by_or_get_option(argv_);
         if (!option.empty()) return deny(Reason::kSortPattern, option);
-        return !selector_.databases() || sort_pattern_prefixes(*command_.spec, argv_).empty() ||
-               std::ranges::all_of(context_.index_prefixes(command_),
-                                   [&](const auto& head) { return database_of(head); });
+        return !selector_.databases() ||
+               std::ranges::all_of(sort_pattern_prefixes(*command_.spec, argv_),
+                                   [&](std::string_view head) { return databases_of_prefix(head); });
       }
       case RequiredPermissions::Unnamed::kIndex: break;
     }

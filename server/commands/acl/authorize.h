@@ -43,6 +43,7 @@ class AccessContext {
   virtual bool is_also_in_database_zero(std::string_view /*key*/) const { return false; }
   // The other databases to which prefix rules give keys. TS.MRANGE and related commands search them too.
   virtual std::vector<uint32_t> databases_of_rules() const { return {}; }
+  virtual Words prefixes_of_rules() const { return {}; }
   virtual bool knows_index(std::string_view /*name*/) const { return true; }
   // The prefixes of the keys that an FT.* command can reach.
   virtual Words index_prefixes(const Invocation& /*command*/) const { return {""}; }

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <map>
 #include <memory>
+#include <ranges>
 
 #include "base/memory_budget.h"
 #include "server/commands/acl/authorize.h"
@@ -73,17 +74,8 @@ class RuleContext final : public acl::AccessContext {
     const DatabaseZero::Route* route = database_.route_of(key);
     return route != nullptr && route->is_confirmed;
   }
-  // A pattern of SORT reaches the keys of all rules whose prefixes begin as it does.
-  acl::Words index_prefixes(const Invocation& command) const override {
-    if (!reads_by_pattern(*command.spec)) return AccessContext::index_prefixes(command);
-    acl::Words prefixes;
-    for (const std::string_view head : sort_pattern_prefixes(*command.spec, command.argv)) {
-      prefixes.emplace_back(head);
-      for (const DatabaseZero::Route& route : database_.routes) {
-        if (route.prefix.starts_with(head)) prefixes.push_back(route.prefix);
-      }
-    }
-    return prefixes;
+  acl::Words prefixes_of_rules() const override {
+    return database_.routes | std::views::transform(&DatabaseZero::Route::prefix) | std::ranges::to<acl::Words>();
   }
 
  private:

@@ -117,7 +117,7 @@ class CommandRouter final : DataPlanePart, public CommandSink {
   void flush_or_count_keyspaces(CommandCall call, std::vector<KeyspaceId> keyspaces, Instant deadline, bool flushed,
                                 uint64_t import = 0);
   void flush_or_count_next_keyspace(CommandCall call, std::vector<KeyspaceId> keyspaces, Instant deadline, bool flushed,
-                                    uint64_t import, int64_t counted_elsewhere = 0);
+                                    uint64_t import, ReplyDone counted = {});
   // Whether SCAN, KEYS, RANDOMKEY or DBSIZE covers only the slots that are advertised for this node. That is so for
   // cluster clients, which add up the answers of all nodes.
   bool covers_only_own_slots(const CommandCall& call) const;

@@ -261,8 +261,13 @@ void CommandRouter::dispatch_all_ranges_command(const CommandCall& call, Instant
     return;
   const auto restart = [this](const CommandCall& again, Instant until) { dispatch_all_ranges_command(again, until); };
   if (database) {
-    const auto count_default = [this, bare, deadline](int64_t keys) {
-      flush_or_count_next_keyspace(bare, {KeyspaceId()}, deadline, false, 0, keys);
+    const auto count_default = [this, bare, deadline](const ReplyDone& done) {
+      flush_or_count_next_keyspace(bare, {KeyspaceId()}, deadline, false, 0, [this, done](std::string_view reply) {
+        if (reply.starts_with('-')) return done(reply);
+        system_rows_.refresh_keyspaces([done, count = std::string(reply)](std::string_view refreshed) {
+          done(refreshed.starts_with('-') ? refreshed : count);
+        });
+      });
     };
     return database_.list(call, std::move(*database),
                           slots_of_listing(*call.spec, covers_only_own_slots(call), hub_, level(), now()),
@@ -403,7 +408,7 @@ void CommandRouter::flush_or_count_keyspaces(CommandCall call, std::vector<Keysp
 }
 
 void CommandRouter::flush_or_count_next_keyspace(CommandCall call, std::vector<KeyspaceId> keyspaces, Instant deadline,
-                                                 bool flushed, uint64_t import, int64_t counted_elsewhere) {
+                                                 bool flushed, uint64_t import, ReplyDone counted) {
   const KeyspaceId keyspace = call.place.keyspace = keyspaces.back();
   const bool counts = call.spec->evaluate == nullptr, share = covers_only_own_slots(call);
   // The system range does not check whether an import has locked the keyspace, so this node does before it drops
@@ -432,7 +437,7 @@ void CommandRouter::flush_or_count_next_keyspace(CommandCall call, std::vector<K
     consistency = Consistency::kDefault;
   const std::string fences = counts ? database_.known_fences_word(keyspace, DatabaseCommands::Lister::kKeyspace) : "";
   const auto restart = [this](const CommandCall& again, Instant until) { dispatch_all_ranges_command(again, until); };
-  const ReplyDone counted = counts ? database_.deliver_or_restart(call, deadline, restart) : ReplyDone();
+  if (counts && !counted) counted = database_.deliver_or_restart(call, deadline, restart);
   all.part_for = [=, this](const sharding::RangeMap::Span& span) -> RangeBroadcast::Part {
     const KeyPlace first{{}, static_cast<uint16_t>(span.first_slot)};
     const auto advertised = share ? node_.directory.range_map().locate(first) : std::nullopt;
@@ -449,7 +454,7 @@ void CommandRouter::flush_or_count_next_keyspace(CommandCall call, std::vector<K
     if (!error.empty() && counts) return counted(error_of_parts(error, false));
     if (!error.empty())
       return range_router_.deliver(call.target, error_of_parts(error, some && error != kKeyspaceDeleted));
-    int64_t sum = counted_elsewhere;
+    int64_t sum = 0;
     for (std::string_view reply : replies) sum += take_head(reply).number;
     const bool may_miss_moved_keys = !counts && import == 0 && is_default(keyspace) && call.place.database == 0 &&
                                      (hub_.keyspaces.moving || database_.database_of(call));

@@ -46,8 +46,9 @@ RangeWalk::Ask DatabaseCommands::page_asker(const ReplyTarget& client, Lister li
 
 std::string DatabaseCommands::known_fences_word(KeyspaceId keyspace, Lister lister) const {
   if (node_.level() < kDatabaseZeroLevel || (lister != Lister::kDatabase && !is_default(keyspace))) return {};
-  const std::vector<std::string> known =
-      lister >= Lister::kNode ? std::vector<std::string>(1) : known_fences_of(node_, keyspace, hub_.keyspaces.switches);
+  const std::string all_prefixes[1];
+  const std::span<const std::string> known =
+      lister >= Lister::kNode ? all_prefixes : known_fences_of(*hub_.keyspaces.known_fences, keyspace);
   return known.empty() && is_default(keyspace) ? "" : encode_known_fences(known);
 }
 
@@ -88,17 +89,22 @@ std::optional<DatabaseZero> DatabaseCommands::database_of(const CommandCall& cal
 }
 
 void DatabaseCommands::list(const CommandCall& call, DatabaseZero database, ScanShare::Slots slots, ReplyDone done,
-                            std::function<void(int64_t)> count_default) {
+                            std::function<void(ReplyDone)> count_default) {
   std::vector<KeyspaceId> keyspaces = database.keyspaces_of_pattern(pattern_of_listing(*call.spec, call.argv));
   // The ranges of `default` know how many keys they have, unless a move has left some of them in two keyspaces.
   const KeyMoves& moves = node_.directory.key_moves();
   const bool has_copies = moves.is_receiving({}) || (moves.is_source({}) && moves.running->has_switched());
   const bool adds_default = call.spec->form == CommandForm::kKeyCount && !has_copies;
   if (adds_default) std::erase(keyspaces, KeyspaceId());
-  auto ended = [this, adds_default, switches = database.switches, done = std::move(done),
+  auto ended = [this, adds_default, serial = moves.last_serial, done = std::move(done),
                 count_default = std::move(count_default)](std::string_view reply) {
-    const bool goes_on = adds_default && !reply.starts_with('-') && hub_.keyspaces.switches == switches;
-    goes_on ? count_default(take_head(reply).number) : done(reply);
+    if (!adds_default || reply.starts_with('-')) return done(reply);
+    count_default([this, serial, done, elsewhere = take_head(reply).number](std::string_view counted) {
+      if (counted.starts_with('-')) return done(counted);
+      // A move of which this node did not know may have copied keys into `default`.
+      if (node_.directory.key_moves().last_serial != serial) return done(error_reply(kFenced));
+      done(fmt::format(":{}\r\n", elsewhere + take_head(counted).number));
+    });
   };
   std::make_shared<DatabaseWalk>(loop_, page_asker(call.target, Lister::kDatabase), call, std::move(ended),
                                  node_.memory.get())

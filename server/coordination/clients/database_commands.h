@@ -36,9 +36,10 @@ class DatabaseCommands : DataPlanePart {
   // Returns the receiver of a listing's reply, which gives that to the client. But if keys have moved of which this
   // node did not know, the command starts over until `deadline`, which is kNever at first.
   ReplyDone deliver_or_restart(const CommandCall& call, Instant deadline, Restart restart);
-  // DBSIZE may leave `default` out, and then ends in `count_default` with the number of all other keys.
+  // DBSIZE may ask `count_default` for the number of keys in `default`. Before that answers with a number, it must
+  // bring the directory up to date.
   void list(const CommandCall& call, DatabaseZero database, ScanShare::Slots slots, ReplyDone done,
-            std::function<void(int64_t keys)> count_default);
+            std::function<void(ReplyDone)> count_default);
 
   std::string flush_refusal() const;  // The error reply of FLUSHDB in database 0, or nothing if it may run.
   // Deletes the keys outside of `default`. If that fails, the client gets the error and `flush_default` is not called.

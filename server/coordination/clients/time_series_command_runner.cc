@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <deque>
 #include <map>
+#include <ranges>
 
 #include "base/fields.h"
 #include "consensus/protocol.h"
@@ -14,7 +15,6 @@
 #include "server/commands/series/search/plot.h"
 #include "server/commands/series/search/search_reply.h"
 #include "server/coordination/indexes/search_command_runner.h"
-#include "server/coordination/transactions/transaction_step_sender.h"
 #include "server/resp/messages.h"
 #include "server/routing/range_broadcast.h"
 #include "server/routing/range_walk.h"
@@ -60,8 +60,9 @@ class TimeSeriesCommandRunner::Searching : public std::enable_shared_from_this<S
       const KeyspaceId taker = choices_.keyspace_of(selected_, rule.prefix);
       if (!consensus::is_convergent(taker)) keyspaces_.insert(taker);
     }
-    for (const KeyspaceId keyspace : keyspaces_)
-      given_prefixes_[keyspace] = known_fences_of(owner.node_, keyspace, choices_.switches);
+    for (const KeyspaceChoices::Rule& rule : choices_.pending_rules) {
+      if (choices_.concerns(rule, selected_) && !consensus::is_convergent(rule.to)) keyspaces_.insert(rule.to);
+    }
   }
 
   void ask_next_keyspace() {
@@ -96,19 +97,27 @@ class TimeSeriesCommandRunner::Searching : public std::enable_shared_from_this<S
     }
     if (cursor->left.from >= cursor->left.to) return {};
     std::vector<std::string> arguments = series::key_page_arguments(cursor->left, filter_);
-    arguments.push_back(to_bytes(given_prefixes_[call_.place.keyspace]));
+    arguments.push_back(
+        to_bytes(known_fences_of(*choices_.known_fences, call_.place.keyspace) | std::ranges::to<std::vector>()));
     return {&series::kKeyPageCommand, std::move(arguments), series::first_slot(cursor->left),
             [this, cursor](std::string_view reply) { return take_keys(cursor, reply); }};
   }
 
-  // Keeps only those keys of a page that the client could also access by name.
+  bool is_reached_by_name(std::string_view key) const {
+    return choices_.keyspace_of(selected_, key) == call_.place.keyspace ||
+           std::ranges::any_of(choices_.pending_rules, [&](const KeyspaceChoices::Rule& rule) {
+             return rule.to == call_.place.keyspace && key.starts_with(rule.prefix) &&
+                    choices_.concerns(rule, selected_);
+           });
+  }
+
   RangeBroadcast::Part take_keys(const std::shared_ptr<Cursor>& cursor, std::string_view reply) {
     auto page = decode_bulk<series::KeyPage>(reply);
     if (!page || page->next <= cursor->left.from) return failure(kUnreadablePage);
     cursor->left.from = std::move(page->next);
     if (!page->keys.empty()) owner_.indexes_.create_label_index_if_missing(call_.place.keyspace);
     for (std::string& key : page->keys) {
-      if (choices_.keyspace_of(selected_, key) == call_.place.keyspace) cursor->keys.push_back(std::move(key));
+      if (is_reached_by_name(key)) cursor->keys.push_back(std::move(key));
     }
     return next_part(cursor);
   }
@@ -137,8 +146,7 @@ class TimeSeriesCommandRunner::Searching : public std::enable_shared_from_this<S
   const bool latest_;
   const size_t bytes_max_;
   const Ended ended_;
-  std::set<KeyspaceId> keyspaces_{selected_.keyspace};             // The keyspaces that remain to be searched.
-  std::map<KeyspaceId, std::vector<std::string>> given_prefixes_;  // By the keyspace that has given them away.
+  std::set<KeyspaceId> keyspaces_{selected_.keyspace};  // The keyspaces that remain to be searched.
   Pages pages_;
   size_t bytes_ = 0;
   MemoryReservation memory_;

@@ -44,19 +44,14 @@ bool is_minority(Consistency level, size_t replicas) {
   return level == Consistency::kOne && replicas > 1;
 }
 
-DatabaseZero database_zero_with_pending_rules(const KeyspaceChoices& choices, const Directory& directory) {
-  DatabaseZero database = choices.make_database_zero([](KeyspaceId id) { return consensus::is_convergent(id); });
-  for (const auto& [id, record] : directory.keyspaces()) {
-    for (const PrefixRule& rule : record.rules) {
-      if (rule.state != PrefixRule::State::kFenced || !rule.is_confirmed) continue;
-      database.routes.push_back({.prefix = rule.prefix,
-                                 .keyspace = id,
-                                 .number = record.number,
-                                 .has_leader = !consensus::is_convergent(id),
-                                 .is_pending = true});
-    }
+// The source of a move refuses its keys shortly before they have a new keyspace, so listings must wait then.
+KnownFences make_known_fences(const Directory& directory) {
+  KnownFences fences = fenced_prefixes_by_keyspace(directory);
+  if (const std::optional<KeyMove>& move = directory.key_moves().running; move && !move->has_switched()) {
+    std::erase_if(fences[move->source],
+                  [&](const std::string& prefix) { return std::ranges::contains(move->prefixes, prefix); });
   }
-  return database;
+  return fences;
 }
 }  // namespace
 
@@ -86,6 +81,8 @@ void SystemRowStore::reload_settings_from_directory() {
     if (Feed::decode(node_.directory.feed(id)).is_on()) choices.with_feed.push_back(id);
     for (const PrefixRule& rule : record.rules) {
       if (rule.active()) choices.rules.push_back({rule.prefix, rule.from, id, rule.is_confirmed});
+      if (rule.state == PrefixRule::State::kFenced)
+        choices.pending_rules.push_back({rule.prefix, rule.from, id, rule.is_confirmed});
     }
     for (const std::string& prefix : record.former_prefixes) choices.former_prefixes.emplace_back(id, prefix);
   }
@@ -111,8 +108,11 @@ void SystemRowStore::reload_settings_from_directory() {
   const auto is_deleted = [this](KeyspaceId keyspace) { return node_.directory.deleted(keyspace); };
   counters_.keyspaces.forget_if(is_deleted);
   hub_.keyspace_times.forget_if(is_deleted);
-  if (node_.level() >= kDatabaseZeroLevel)
-    choices.database_zero = std::make_shared<DatabaseZero>(database_zero_with_pending_rules(choices, node_.directory));
+  if (node_.level() >= kDatabaseZeroLevel) {
+    choices.database_zero = std::make_shared<DatabaseZero>(
+        choices.make_database_zero([](KeyspaceId id) { return consensus::is_convergent(id); }));
+  }
+  choices.known_fences = std::make_shared<KnownFences>(make_known_fences(node_.directory));
   pub_sub_.shared_audience()->set_database_zero(choices.database_zero);
   if (!std::exchange(hub_.keyspaces, std::move(choices)).known) loop_.run_later([this] { hub_.resume_postponed(); });
   import_watch_.on_settings_reloaded();

@@ -11,6 +11,7 @@
 #include "server/call/trace/trace_recorder.h"
 #include "server/commands/databases.h"
 #include "server/commands/index/catalog.h"
+#include "server/commands/keyspaces/known_fences.h"
 #include "server/commands/keyspaces/row_translation.h"
 #include "server/commands/rows/feed.h"
 #include "server/commands/scripting/script_call.h"
@@ -273,7 +274,9 @@ void TransactionAttempt::on_rows_reply(size_t share, size_t key_count, const Row
     time_.now_ms = std::max(time_.now_ms, answer->now_ms);
     time_.script_us = std::max(time_.script_us, answer->script_time_us);
   }
-  if (request.keys && !asked.sender.knows_fences(answer->fenced, plan_.switches))
+  if (request.keys &&
+      !knows_all_fences(encode_known_fences(known_fences_of(*plan_.known_fences, asked.sender.keyspace())),
+                        answer->fenced))
     record_retry_or_failure(error_reply(kFenced));
   // The range has other bounds than this node believes.
   if (request.keys && !(answer->keys && rows.listing().store_page(std::move(*answer->keys))))

@@ -383,7 +383,7 @@ TransactionAttempt::Plan TransactionGroups::make_attempt_plan(Group& group, cons
     put_varint(plan.id, part);
   if (facts.keyspaces.spans_database()) plan.id += kAcrossKeyspacesMark;
   plan.follows_moves = facts.level >= kDatabaseZeroLevel && loop_.now() < group.began + patience_with_moves(node_);
-  plan.switches = hub_.keyspaces.switches;
+  plan.known_fences = hub_.keyspaces.known_fences;
   plan.must_divide = scope == CommandScope::kBoth;
   plan.overwrites = !facts.needs_old_rows();
   plan.has_only_runs = plan.is_group && std::ranges::all_of(group.batches, &TransactionBatch::is_run);

@@ -4,10 +4,8 @@
 #include "base/assert.h"
 #include "base/plant.h"
 #include "base/wait_group.h"
-#include "server/cluster/planner/keyspace_grants.h"
 #include "server/cluster/state/key_move.h"
 #include "server/cluster/state/node_state.h"
-#include "server/commands/keyspaces/known_fences.h"
 #include "server/ranges/ranges.h"
 #include "server/replica/replica.h"
 #include "server/replica/transaction_participant.h"
@@ -43,16 +41,6 @@ RangeKey decode_range_key(std::string_view transaction, std::string_view encoded
   return {CAIRN_PLANTED("intent-asks-own-keyspace") ? own_keyspace : keyspace, std::string(in.rest())};
 }
 
-std::vector<std::string> known_fences_of(const NodeState& node, KeyspaceId keyspace, uint64_t switches) {
-  // The directory changes a moment before the routes of the sessions do.
-  if (node.directory.key_moves().switches != switches) return {};
-  std::vector<std::string> prefixes = fenced_prefixes_of(node.directory, keyspace);
-  if (const std::optional<KeyMove>& move = node.directory.key_moves().running;
-      move && move->source == keyspace && !move->has_switched())
-    std::erase_if(prefixes, [&](const std::string& prefix) { return std::ranges::contains(move->prefixes, prefix); });
-  return prefixes;
-}
-
 Duration patience_with_moves(const NodeState& node) {
   const std::optional<KeyMove>& move = node.directory.key_moves().running;
   return ((move ? move->max_pause_ms : KeyMove::kUsualPauseMs) * kMillisecond) + node.options.wait_for_leader;
@@ -84,10 +72,6 @@ TransactionStepSender TransactionStepSender::with_trace_id(TraceId trace) const 
 
 std::optional<RangeId> TransactionStepSender::range_of(std::string_view key) const {
   return router_->find_range_for_key({keyspace_, sharding::key_slot(key)}, is_ordered(keyspace_) ? key : "");
-}
-
-bool TransactionStepSender::knows_fences(std::span<const std::string> fenced, uint64_t switches) const {
-  return fenced.empty() || knows_all_fences(encode_known_fences(known_fences_of(*node_, keyspace_, switches)), fenced);
 }
 
 void TransactionStepSender::send(const CommandSpec& spec, std::string_view key, const TransactionStep& step,

@@ -23,9 +23,6 @@ struct RangeKey {
 inline constexpr char kAcrossKeyspacesMark = 1;
 std::string encode_range_key(std::string_view transaction, const RangeKey& range);
 RangeKey decode_range_key(std::string_view transaction, std::string_view encoded, KeyspaceId own_keyspace);
-// Returns the prefixes that the keyspace has given away as far as this node knows, or that a pending rule has found no
-// keys for. See known_fences.h. `switches` is that of the routes which the caller follows.
-std::vector<std::string> known_fences_of(const NodeState& node, KeyspaceId keyspace, uint64_t switches);
 // Returns for how long a command waits until this node learns where its keys have moved. A node that is cut off from
 // the system range never does.
 Duration patience_with_moves(const NodeState& node);
@@ -47,8 +44,6 @@ class TransactionStepSender {
   TransactionStepSender with_trace_id(TraceId trace) const;
   TransactionStepSender in_keyspace(KeyspaceId keyspace) const;  // Returns a copy for the ranges of that keyspace.
   std::optional<RangeId> range_of(std::string_view key) const;
-  // Whether this node knew after so many switches of key moves where the keys with the fenced prefixes are.
-  bool knows_fences(std::span<const std::string> fenced, uint64_t switches) const;
 
   // Sends the step to the leader of the range of `key`. `done` may run inside this call.
   void send(const CommandSpec& spec, std::string_view key, const TransactionStep& step, ReplyDone done = {},

@@ -29,7 +29,7 @@ std::string MovingKeyGate::refusal_of_given_up_key(const Invocation& command) co
 }
 
 // Only a keyspace with a prefix rule can be renumbered. The operator's command ends only after all earlier leases.
-// An eventually consistent keyspace must work without a majority, so it is renumbered only while all nodes answer.
+// An eventually consistent keyspace must work without a majority, so it relies on all nodes confirming the change.
 bool MovingKeyGate::needs_current_number() const {
   const Selection& selected = client_.selected;
   return selected.number < kDatabases && choices_.database_zero->has_leader(selected.keyspace) &&

@@ -1,6 +1,7 @@
 #include "server/session/users/access_guard.h"
 
 #include <algorithm>
+#include <ranges>
 
 #include "consensus/protocol.h"
 #include "server/commands/acl/secrets.h"
@@ -24,9 +25,7 @@ class ConnectionContext final : public acl::AccessContext {
 
   uint32_t database_of(std::string_view key) const override {
     const KeyspaceId holder = keyspaces_.keyspace_of(selection_, key);
-    if (holder == selection_.keyspace) return selection_.number;
-    const auto found = std::ranges::find(keyspaces_.by_number, holder, [](const auto& one) { return one.second; });
-    return found != keyspaces_.by_number.end() ? found->first : is_default(holder) ? 0 : UINT32_MAX;
+    return holder == selection_.keyspace ? selection_.number : keyspaces_.number_of(holder, UINT32_MAX);
   }
 
   bool is_also_in_database_zero(std::string_view key) const override {
@@ -40,7 +39,16 @@ class ConnectionContext final : public acl::AccessContext {
       if (!consensus::is_convergent(rule.to) && !is_also_in_database_zero(rule.prefix))
         numbers.push_back(database_of(rule.prefix));
     }
+    for (const KeyspaceChoices::Rule& rule : keyspaces_.pending_rules) {
+      const bool stays_in_database = selection_.number == 0 && rule.is_confirmed;
+      if (keyspaces_.concerns(rule, selection_) && !consensus::is_convergent(rule.to) && !stays_in_database)
+        numbers.push_back(keyspaces_.number_of(rule.to, UINT32_MAX));
+    }
     return numbers;
+  }
+
+  acl::Words prefixes_of_rules() const override {
+    return keyspaces_.rules | std::views::transform(&KeyspaceChoices::Rule::prefix) | std::ranges::to<acl::Words>();
   }
 
   bool knows_index(std::string_view name) const override {
@@ -48,17 +56,6 @@ class ConnectionContext final : public acl::AccessContext {
   }
 
   acl::Words index_prefixes(const Invocation& command) const override {
-    // A pattern of SORT reaches the keys of all rules whose prefixes begin as it does.
-    if (reads_by_pattern(*command.spec)) {
-      acl::Words prefixes;
-      for (const std::string_view head : sort_pattern_prefixes(*command.spec, command.argv)) {
-        prefixes.emplace_back(head);
-        for (const KeyspaceChoices::Rule& rule : keyspaces_.rules) {
-          if (rule.prefix.starts_with(head)) prefixes.push_back(rule.prefix);
-        }
-      }
-      return prefixes;
-    }
     const std::string_view name = command.spec->name;
     acl::Words prefixes;
     const auto add = [&prefixes](const acl::Words& more) {

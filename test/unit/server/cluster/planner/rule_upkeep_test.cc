@@ -174,7 +174,6 @@ TEST_CASE("the old number of a keyspace takes writes at once, and a node that la
   REQUIRE(cluster.ask(shop, {"SET", "page:1", "x"}) == "+OK\r\n");
   for (Session* session : {&writer, &deleter}) REQUIRE(cluster.ask(*session, {"SELECT", "1"}) == "+OK\r\n");
   cluster.cut_off(stale);
-  cluster.h.run_for(3 * kSecond);
   cluster.order(Request::Kind::kRenumberKeyspace, {.strategy = {}, .name = "pages"});
   GENERATE(false, true) ? RuledCluster::send(deleter, {{"FLUSHDB"}}) : RuledCluster::send(deleter, {{"DEL", "page:1"}});
   cluster.h.cut.clear();
@@ -183,16 +182,54 @@ TEST_CASE("the old number of a keyspace takes writes at once, and a node that la
   CHECK(cluster.ask(writer, {"SET", "own", "1"}) == "+OK\r\n");
 }
 
-TEST_CASE("an eventually consistent keyspace is renumbered only while all nodes answer") {
+TEST_CASE("a keyspace is renumbered only while all nodes answer, and a node that misses it is named") {
   RuledCluster cluster;
   KeyspaceRecord record = cluster.pages;
   record.number = 1;
-  record.replication.protocol = consensus::Protocol::kQuorum;
+  record.replication.protocol = GENERATE(consensus::Protocol::kRaft, consensus::Protocol::kQuorum);
   cluster.order(Request::Kind::kCreateKeyspace, record);
+  const Request request{.kind = Request::Kind::kRenumberKeyspace, .text = cluster.pages.encode()};
+  cluster.cut_off(*cluster.nodes[2]);
+  SECTION("it has been silent") {
+    cluster.h.run_for(5 * kSecond);
+    CHECK_THAT(cluster.submit(request), Catch::Contains("does not answer"));
+  }
+  SECTION("it is cut off just then") {
+    std::string reply;
+    cluster.nodes[0]->node->admin().submit_operator_request(request, false,
+                                                            [&](std::string said) { reply = std::move(said); });
+    cluster.wait([&] { return !reply.empty(); }, "the answer", 9 * kSecond);
+    CHECK_THAT(reply, Catch::Contains("node 3 has not confirmed"));
+  }
+}
+
+TEST_CASE("a node that has missed the beginning of a move back counts no key twice") {
+  RuledCluster cluster;
+  cluster.order(Request::Kind::kCreateKeyspace, cluster.pages);
+  Session &session = cluster.client(*cluster.nodes[0]), &late = cluster.client(*cluster.nodes[2]);
+  for (int key = 0; key < 20; ++key) cluster.ask(session, {"SET", "page:" + std::to_string(key), "x"});
   cluster.cut_off(*cluster.nodes[2]);
   cluster.h.run_for(5 * kSecond);
-  CHECK_THAT(cluster.submit({.kind = Request::Kind::kRenumberKeyspace, .text = cluster.pages.encode()}),
-             Catch::Contains("does not answer"));
+  cluster.begin_job(Request::Kind::kMovePrefixes, cluster.way_back);
+  cluster.wait([&] { return cluster.moves().running->stage >= KeyMove::Stage::kChecking; }, "the copy", 9 * kSecond);
+  RuledCluster::send(late, {{"DBSIZE"}});
+  cluster.h.cut.clear();
+  CHECK(cluster.receive(late) == ":20\r\n");
+}
+
+TEST_CASE("a rule that a node knows only as pending is listed, and its keyspace is found by its number") {
+  const KeyspaceId pages{7};
+  KeyspaceChoices choices;
+  choices.by_number[16] = pages;
+  choices.pending_rules = {{"page:", {}, pages}, {"old:", {}, pages, false}};
+  const DatabaseZero database = choices.make_database_zero([](KeyspaceId) { return false; });
+  CHECK(is_default(database.keyspace_of("page:1")));
+  CHECK(database.keyspaces_of_pattern("page:1*") == std::vector{KeyspaceId(), pages});
+  CHECK((database.shows(pages, "page:1") && database.shows({}, "page:1")));
+  CHECK_FALSE(database.shows(pages, "old:1"));
+  CHECK(database.routes.at(0).number == 16);
+  CHECK(choices.concerns(choices.pending_rules[0], {}));
+  CHECK_FALSE(choices.concerns(choices.pending_rules[0], {17, {8}}));
 }
 
 TEST_CASE("a prefix moves back with its keys, and a node that misses that loses no write") {
