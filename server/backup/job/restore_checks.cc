@@ -78,6 +78,14 @@ class RestoreChecks : Restoration {
       return restore_rejected_error("the keyspace {} has the number {}, and in the backup {}. Create it with --number",
                                     name_of(saved), live_.keyspace(live).number, number);
     }
+    if (order_.replace && is_same_cluster && !is_whole_backup() && order_.as.empty()) {
+      if (const auto prefix = prefix_moved_in_since_backup(saved_, saved, live_, live)) {
+        return restore_rejected_error(
+            "the keyspace {} has got the prefix {} since, whose keys the backup has elsewhere, so --replace would "
+            "delete them. Restore without --keyspace, or with --as",
+            name_of(saved), sharding::quoted(*prefix));
+      }
+    }
     if (!order_.replace) CAIRN_TRY_VOID(check_indexes(saved, live));
     return check_empty(saved, live);
   }
@@ -141,7 +149,8 @@ class RestoreChecks : Restoration {
       for (const PrefixRule& rule : record.rules) {
         if (!rule.prefix.starts_with(prefix) || (rule.prefix == prefix && record.name == name_of(saved))) continue;
         return restore_rejected_error(
-            "the prefix {} of {} overlaps with the prefix {} of keyspace {}. Restore with --keyspace and --as",
+            "the prefix {} of {} overlaps with the prefix {} of keyspace {}. Move that away with `cairnd keyspace "
+            "move-prefix`, or restore with --keyspace and --as",
             sharding::quoted(prefix), name_of(saved), sharding::quoted(rule.prefix), record.name);
       }
     }
@@ -185,6 +194,18 @@ class RestoreChecks : Restoration {
     return load;
   }
 
+  std::vector<LaterRule> prefixes_refused_by_target(KeyspaceId saved) const {
+    const auto live = live_.keyspace_named(name_of(saved));
+    if (!live) return {};
+    std::vector<LaterRule> refused = prefix_rules_added_since_backup(saved_, saved, live_, *live);
+    const std::map<std::string, KeyspaceId> restored = missing_rules();
+    for (const std::string& former : live_.keyspace(*live).former_prefixes) {
+      if (const auto rule = restored.find(former); rule == restored.end() || rule->second != saved)
+        refused.push_back({former, {}});
+    }
+    return refused;
+  }
+
   // With --replace, all saved keys are read once before anything is deleted. The safety backup would not help after a
   // corrupt chunk, because it shares the chunks of unchanged tables. Every restore reads the keys that a newer prefix
   // rule might affect.
@@ -193,10 +214,7 @@ class RestoreChecks : Restoration {
     CAIRN_TRY_VOID(check_free_space_for_restore(backup_task_, load()));
     if (is_admitted()) return end_of_share(backup_task_);
     for (const CutPart& part : parts) {
-      const KeyspaceId id = part.range.keyspace_id;
-      const auto live = live_.keyspace_named(name_of(id));
-      LaterRuleCheck keys(part.range.number,
-                          live ? prefix_rules_added_since_backup(saved_, id, live_, *live) : std::vector<LaterRule>());
+      LaterRuleCheck keys(part.range.number, prefixes_refused_by_target(part.range.keyspace_id));
       if (!order_.replace && !keys.has_rules()) continue;
       if (const Result<Census> read = reader_.read_range_into_sink(part, now_ms(), saved_, keys); !read)
         return with_context(read.error(), "backup " + manifest_.id);

@@ -7,10 +7,16 @@ namespace cairn::server::backup {
 Result<void> LaterRuleCheck::take_key_piece(const transfer::Piece& piece) {
   for (const LaterRule& rule : rules_) {
     if (piece.key.database != database_ || !piece.key.name.starts_with(rule.prefix)) continue;
-    return Error{ErrorCode::kInvalidArgument,
-                 fmt::format("it has the key {}, and a later rule gives the prefix {} to keyspace {}. Restore with "
-                             "--keyspace and --as",
-                             sharding::quoted(piece.key.name), sharding::quoted(rule.prefix), rule.taker)};
+    const std::string key = sharding::quoted(piece.key.name), prefix = sharding::quoted(rule.prefix);
+    return Error{
+        ErrorCode::kInvalidArgument,
+        rule.taker.empty()
+            ? fmt::format("it has the key {}, and its keyspace has given up the prefix {} since. Delete that "
+                          "keyspace first, or restore with --keyspace and --as",
+                          key, prefix)
+            : fmt::format("it has the key {}, and a later rule gives the prefix {} to keyspace {}. Move it back "
+                          "with `cairnd keyspace move-prefix`, or restore with --keyspace and --as",
+                          key, prefix, rule.taker)};
   }
   return {};
 }

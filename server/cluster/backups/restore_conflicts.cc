@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "server/cluster/state/directory.h"
+#include "server/cluster/state/key_move.h"
 #include "server/commands/databases.h"
 
 namespace cairn::server {
@@ -65,6 +66,20 @@ std::vector<LaterRule> prefix_rules_added_since_backup(const Directory& saved, K
     }
   }
   return later;
+}
+
+std::optional<std::string> prefix_moved_in_since_backup(const Directory& saved, KeyspaceId id, const Directory& live,
+                                                        KeyspaceId target) {
+  if (saved.key_moves().switches == live.key_moves().switches) return std::nullopt;
+  for (const Directory* directory : {&saved, &live}) {
+    for (const auto& [taker, record] : directory->keyspaces()) {
+      for (const PrefixRule& rule : record.rules) {
+        if (keyspace_of_prefix(live, rule.prefix) == target && keyspace_of_prefix(saved, rule.prefix) != id)
+          return rule.prefix;
+      }
+    }
+  }
+  return std::nullopt;
 }
 
 std::vector<uint64_t> databases_to_save_in_full(const BackupJob& job, std::vector<uint64_t> fenced,

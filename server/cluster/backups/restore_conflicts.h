@@ -29,12 +29,17 @@ KeyspaceId keyspace_of_key(const Directory& live, KeyspaceId selected, std::stri
 // A rule of the cluster that the backup lacks.
 struct LaterRule {
   std::string prefix;
-  std::string taker;  // The name of the keyspace that has the rule.
+  std::string taker;  // The name of the keyspace that has the rule. Empty: the target has given up the prefix.
 };
 // Returns the rules that take keys from `target`, and did not take them from the saved keyspace `id`. A restore of `id`
 // into `target` cannot write a key with such a prefix.
 std::vector<LaterRule> prefix_rules_added_since_backup(const Directory& saved, KeyspaceId id, const Directory& live,
                                                        KeyspaceId target);
+
+// Returns a prefix whose keys a move may have brought into `target` since the backup, which has them in another
+// keyspace than `id`. Replacing only `target` would lose them.
+std::optional<std::string> prefix_moved_in_since_backup(const Directory& saved, KeyspaceId id, const Directory& live,
+                                                        KeyspaceId target);
 
 // Returns those of the `fenced` databases whose present keys the restore `job` must save in full. It leaves out the
 // eventually consistent keyspaces that the restore has just created.

@@ -127,6 +127,34 @@ def way_back(workspace: Workspace) -> None:
         expect(site.contents(0) == before, "the restore of " + backup)
 
 
+def restores_across_moves(workspace: Workspace) -> None:
+    """A restore that would lose or could not write moved keys is refused before it changes anything, and its remedy works."""
+    site = make_site(workspace)
+    site.run("keyspace create pages --prefix page: --ranges 1")
+    site.run("keyspace create other --ranges 1")
+    site.send([("SET", "page:1", 1), ("SET", "plain", 1), ("SELECT", 17), ("SET", "log:own", 1), ("SAVE",), ("DEL", "log:own")])
+    [first] = site.ids()
+    restore = "backup restore %s --replace --yes " % first
+
+    def move(prefix: str, target: str) -> None:
+        backups = len(site.ids())
+        site.run("keyspace move-prefix --yes --prefix %s --to %s" % (prefix, target))
+        wait_for(lambda: len(site.ids()) > backups and not site.get("jobs"), "the backup after the move")
+    move("page:", "other")
+    site.run(restore + "--keyspace other", code=1, says="has got the prefix")
+    site.run(restore + "--keyspace pages", code=1, says="move-prefix")
+    move("page:", "default")
+    site.run(restore + "--keyspace default", code=1, says="has got the prefix")
+    site.send([("SET", "log:1", 1)])
+    move("log:", "other")
+    move("log:", "default")
+    site.run(restore, code=1, says="has given up the prefix")
+    expect(site.call("EXISTS", "page:1", "plain", "log:1") == 3, "a refused restore has deleted keys")
+    site.run("keyspace delete other --yes")
+    site.run(restore)
+    expect(sorted(site.call("KEYS", "*")) == [b"page:1", b"plain"] and site.call("KEYS", "*", database=17) == [b"log:own"], "the restored keys")
+
+
 def way_back_into_whole(workspace: Workspace) -> None:
     """Keys return to a database 0 that has been flushed, and then expire there with their event."""
     site = Place(workspace, "site", [], 1, {"cluster.sharding": "whole", "cluster.ranges": 1})
@@ -186,7 +214,8 @@ def backup_during_a_move(workspace: Workspace) -> None:
 
 def main() -> None:
     runner = Runner(__doc__)
-    for check in renumbering, confirmation, moved_settings, way_back, way_back_into_whole, export_and_import, backup_during_a_move:
+    for check in (renumbering, confirmation, moved_settings, way_back, restores_across_moves, way_back_into_whole,
+                  export_and_import, backup_during_a_move):
         runner.check("rule_upkeep_" + check.__name__, check)
     runner.finish()
 

@@ -199,6 +199,11 @@ TEST_CASE("the state and the commands of a key move have their golden bytes, and
   golden.add("report", KeyMoveReport{KeyMoveReport::Event::kFailed, 1, KeyMove::Stage::kCopying, progress, "why"});
   golden.add("read", KeyMoveRead{KeyMoveRead::Kind::kRows, 1, {"a:"}, 2, 303, position, {4}, true, {5}, "cursor"});
   golden.add("reply", KeyMoveReply{true, position, "cursor", false, "operations", 301, 2, true, {3}});
+  KeyMove back = move;
+  back.settings.clear();
+  back.stage = KeyMove::Stage::kUndoing;
+  back.first_epoch = 305;
+  golden.add("key-moves/live-target", KeyMoves{1, back});
   golden.compare_with("key-moves.txt");
 }
 
