@@ -144,6 +144,9 @@ TEST_CASE("the records of keyspaces have their golden bytes, and damaged ones ar
   add_part("limit", [](KeyspaceRecord& r) { r.limit = {331, EvictionPolicy::kVolatileTtl}; });
   add_part("leader-zones", [](KeyspaceRecord& r) { r.leader_zones = {"east", "west"}; });
   golden.add("all", all);
+  add_part("confirmed-rule", [](KeyspaceRecord& r) { r.rules = {{"a:", {303}, PrefixRule::State::kActive, true}}; });
+  add_part("former-prefixes", [](KeyspaceRecord& r) { r.former_prefixes = {"c:", "d:"}; });
+  golden.add("all/level-34", all);
 
   golden.add("limit-change/none", SizeLimitChange{});
   golden.add("limit-change/bytes", SizeLimitChange{0});
