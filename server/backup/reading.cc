@@ -125,8 +125,9 @@ Result<Directory> BackupReader::load_cluster_metadata() {
   if (const auto& error = rows->error()) return *error;
   if (directory.level() > kBuildLevel)
     return Error{ErrorCode::kUnsupported, "a later version of Cairn has made the backup"};
-  // The backup lacks the target of a key move that was running, because the source still had all keys.
-  if (const std::optional<KeyMove> move = directory.key_moves().running; move && !move->has_switched())
+  // The backup lacks the new target of a key move that was running, because the source still had all keys.
+  if (const std::optional<KeyMove> move = directory.key_moves().running;
+      move && directory.key_moves().is_unfinished(move->target))
     directory.apply(keyspace_row_key(move->target), std::nullopt);
   return directory;
 }
@@ -142,7 +143,8 @@ Result<Census> BackupReader::read_range_into_sink(const CutPart& part, uint64_t 
   };
   const transfer::RowReading reading{.now_ms = now_ms,
                                      .retention_ms = directory.keyspace(part.range.keyspace_id).retention_ms,
-                                     .skips_unreadable = !std::ranges::all_of(manifest_.ranges, is_readable)};
+                                     .skips_unreadable = !std::ranges::all_of(manifest_.ranges, is_readable),
+                                     .left_out = part.left_out};
   CheckedSink checked(sink, go_on_);
   CAIRN_TRY(Census census, transfer::read_range_keys_into_sink(part.range, copies, reading, checked));
   CAIRN_TRY_VOID(check_counts_against_manifest(part, census));
@@ -162,8 +164,8 @@ Result<void> BackupReader::check_counts_against_manifest(const CutPart& part, co
     if (saved.range != part.range.id) continue;
     const storage::TabletImage& copy = **image++;
     if (!saved.counted || read.tallies == saved.counted->census.tallies) continue;
-    CAIRN_TRY(const Census counted, transfer::compute_key_count_and_digest(part.range, *copy.make_row_reader(),
-                                                                           saved.counted->at_ms, go_on_));
+    CAIRN_TRY(const Census counted,
+              transfer::compute_key_count_and_digest(part, *copy.make_row_reader(), saved.counted->at_ms, go_on_));
     if (const std::string difference = counted.describe_difference_from(saved.counted->census); !difference.empty()) {
       return Error{ErrorCode::kCorruption, fmt::format("range {} of backup {} does not read as it was written: {}",
                                                        part.range.id.value, manifest_.id, difference)};

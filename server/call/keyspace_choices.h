@@ -31,8 +31,8 @@ constexpr KeyspaceId placeholder_keyspace(uint32_t number) { return {kDatabaseOf
 constexpr bool is_placeholder_keyspace(KeyspaceId keyspace) { return (keyspace.value & kDatabaseOfDefault) != 0; }
 
 // For each keyspace, the prefixes that its ranges may refuse without a key being missed (known_fences.h).
-using KnownFences = std::map<KeyspaceId, std::vector<std::string>>;
-inline std::span<const std::string> known_fences_of(const KnownFences& fences, KeyspaceId keyspace) {
+using PrefixFences = std::map<KeyspaceId, std::vector<std::string>>;
+inline std::span<const std::string> known_fences_of(const PrefixFences& fences, KeyspaceId keyspace) {
   const auto found = fences.find(keyspace);
   return found != fences.end() ? found->second : std::span<const std::string>();
 }
@@ -78,7 +78,7 @@ struct KeyspaceChoices {
   // What make_database_zero() has returned. It is never null, and commands keep it while they run.
   std::shared_ptr<const DatabaseZero> database_zero = std::make_shared<DatabaseZero>();
   // The prefixes of `rules`, `pending_rules` and `former_prefixes`, for requests that list keys. It is never null.
-  std::shared_ptr<const KnownFences> known_fences = std::make_shared<KnownFences>();
+  std::shared_ptr<const PrefixFences> known_fences = std::make_shared<PrefixFences>();
 
   KeyspaceId successor_of(KeyspaceId keyspace) const {
     const auto found = successors.find(keyspace);

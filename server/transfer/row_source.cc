@@ -9,6 +9,7 @@
 #include "server/commands/dump/dump.h"
 #include "server/commands/dump/rdb_value.h"
 #include "server/commands/series/series.h"
+#include "server/coordination/cut/cut.h"
 #include "server/coordination/cut/key_pages.h"
 #include "server/coordination/cut/pinned_view.h"
 #include "server/transfer/rdb_source.h"
@@ -25,6 +26,7 @@ class RowReader final : Sink {
     page_request_.skips_unreadable = reading.skips_unreadable;
     page_request_.only_counts = false;
     page_request_.retention_ms = reading.retention_ms;
+    page_request_.left_out = reading.left_out;
   }
 
   Result<Census> read() {
@@ -159,13 +161,14 @@ Result<Census> read_range_keys_into_sink(const sharding::RangeDescriptor& range,
   return RowReader(range, replicas, reading, sink).read();
 }
 
-Result<Census> compute_key_count_and_digest(const sharding::RangeDescriptor& range, storage::PinnedRows& copy,
-                                            uint64_t now_ms, const std::function<Result<void>()>& check_cancelled) {
+Result<Census> compute_key_count_and_digest(const CutPart& part, storage::PinnedRows& copy, uint64_t now_ms,
+                                            const std::function<Result<void>()>& check_cancelled) {
   Census census;
   ExportPageRequest page_request = make_count_and_digest_request(now_ms);
+  page_request.left_out = part.left_out;
   do {
     CAIRN_TRY_VOID(check_cancelled());
-    CAIRN_TRY(KeyPage page, read_local_page(std::array{&copy}, range, page_request));
+    CAIRN_TRY(KeyPage page, read_local_page(std::array{&copy}, part.range, page_request));
     census.merge_from(page.census);
     page_request.place = std::move(page.place);
   } while (!page_request.place.empty());

@@ -14,6 +14,10 @@ namespace cairn::sharding {
 struct RangeDescriptor;
 }
 
+namespace cairn::server {
+struct CutPart;
+}
+
 namespace cairn::server::transfer {
 
 struct RowReading {
@@ -22,6 +26,7 @@ struct RowReading {
   size_t piece_bytes = kPieceBytesMax;
   // Unreadable keys are skipped, and named in the returned Census. That costs a second reading of every large key.
   bool skips_unreadable = true;
+  std::vector<std::string> left_out = {};  // See CutPart::left_out.
 };
 
 // Hands the keys of a range to the sink, and returns their census (count and digest). It fails unless the sink has got
@@ -37,7 +42,7 @@ Result<Census> read_range_keys_into_sink(const sharding::RangeDescriptor& range,
 
 // Returns the key count and digest that read_range_keys_into_sink() would, but ignores the keyspace's retention and
 // needs no sink. An error of `check_cancelled` ends the counting.
-Result<Census> compute_key_count_and_digest(const sharding::RangeDescriptor& range, storage::PinnedRows& copy,
-                                            uint64_t now_ms, const std::function<Result<void>()>& check_cancelled);
+Result<Census> compute_key_count_and_digest(const CutPart& part, storage::PinnedRows& copy, uint64_t now_ms,
+                                            const std::function<Result<void>()>& check_cancelled);
 
 }  // namespace cairn::server::transfer

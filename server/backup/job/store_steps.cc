@@ -135,12 +135,12 @@ Result<ConsistentCutCoordinator::Image> open_range_snapshot_image(const BackupTa
 
 // kUnavailable: this copy of the range cannot be read, so another holder should try.
 Result<SavedCensus> count_range_keys_cached(const BackupTask& backup_task, BackupUploader& uploader,
-                                            const sharding::RangeDescriptor& range, const storage::TabletImage& image,
-                                            uint64_t now_ms) {
+                                            const CutPart& part, const storage::TabletImage& image, uint64_t now_ms) {
   std::string descriptor;
-  sharding::encode(descriptor, range);
-  return uploader.get_or_compute_census(range.id, descriptor, image, [&]() -> Result<SavedCensus> {
-    Result<Census> census = transfer::compute_key_count_and_digest(range, *image.make_row_reader(), now_ms,
+  sharding::encode(descriptor, part.range);
+  for (const std::string& prefix : part.left_out) put_bytes(descriptor, prefix);
+  return uploader.get_or_compute_census(part.range.id, descriptor, image, [&]() -> Result<SavedCensus> {
+    Result<Census> census = transfer::compute_key_count_and_digest(part, *image.make_row_reader(), now_ms,
                                                                    [&] { return backup_task.go_on(); });
     if (!census) return Error{ErrorCode::kUnavailable, census.error().message};
     return SavedCensus{now_ms, std::move(*census)};
@@ -199,7 +199,7 @@ Result<std::vector<SavedRange>> upload_or_measure_assigned_ranges(BackupTask& ba
     // Count the keys first, to use time that the upload rate limit would otherwise spend waiting.
     std::optional<SavedCensus> counted;
     if (should_upload && !begun.notes.skipped_census && part.range.id != kSystemRange) {
-      CAIRN_TRY(counted, count_range_keys_cached(backup_task, uploader, part.range, *image, cut.wall_ms));
+      CAIRN_TRY(counted, count_range_keys_cached(backup_task, uploader, part, *image, cut.wall_ms));
     }
     saved.emplace_back();
     for (bool lacks_chunks = true; lacks_chunks;) {

@@ -50,8 +50,11 @@ std::string key_move_job_id(uint64_t serial) { return fmt::format("{}{}", kKeyMo
 
 // An earlier release would try to restore the target, which such a backup lacks.
 bool KeyMoves::allows_snapshots(uint32_t level) const {
-  return !running ||
-         (level >= kRuleUpkeepLevel && !running->has_live_target() && running->stage <= KeyMove::Stage::kCatchingUp);
+  if (!running) return true;
+  // Until a live target is cleared again, the stage does not tell its own keys from those of an earlier attempt.
+  const bool is_unclear =
+      running->has_live_target() && running->stage == KeyMove::Stage::kPreparing && running->attempt > 1;
+  return level >= kRuleUpkeepLevel && running->stage <= KeyMove::Stage::kCatchingUp && !is_unclear;
 }
 
 std::string KeyMoves::running_job_text() const {

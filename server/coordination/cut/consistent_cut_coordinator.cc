@@ -231,9 +231,20 @@ class ConsistentCutCoordinator::Attempt : public std::enable_shared_from_this<At
                  if (!image || !directory_)
                    return fail(cuts_.node_.full.own ? "the disk of this node is full"
                                                     : "this node lags behind the system range");
-                 covers_keyspaces() && !has_keys_twice(*directory_) ? copy_convergent()
-                                                                    : fail("ranges or keyspaces have changed");
+                 if (!covers_keyspaces() || has_keys_twice(*directory_))
+                   return fail("ranges or keyspaces have changed");
+                 if (!plan_.scope.of_key_move) leave_out_arriving_keys();
+                 copy_convergent();
                }));
+  }
+
+  void leave_out_arriving_keys() {
+    const KeyMoves& moves = directory_->key_moves();
+    for (CutPart& part : std::span(cut_.parts).subspan(1)) {
+      // Before the copy begins, keys with the prefixes are the target's own, and will make the job fail.
+      if (moves.is_receiving(part.range.keyspace_id) && moves.running->stage != KeyMove::Stage::kPreparing)
+        part.left_out = moves.running->prefixes;
+    }
   }
 
   // The ranges were chosen from a directory that may have been stale. This checks them against the descriptors that the

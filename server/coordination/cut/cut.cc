@@ -10,7 +10,7 @@
 
 namespace cairn::server {
 namespace {
-constexpr uint8_t kCutFormat = 1;
+constexpr uint8_t kCutFormat = 1, kCutFormatWithLeftOutKeys = 2;
 }
 
 // The snapshot overlaps every write quorum that the cluster knows of. But a client of an isolated node can ask for a
@@ -43,9 +43,14 @@ void fields(auto& io, CutPart& part) {
 }
 
 void fields(auto& io, Cut& cut) {
-  io.constant(kCutFormat);
-  io(as_fixed(cut.id), cut.wall_ms);
-  io.until_end(cut.parts);
+  const auto leaves_keys_out = [](const CutPart& part) { return !part.left_out.empty(); };
+  uint8_t format = std::ranges::any_of(cut.parts, leaves_keys_out) ? kCutFormatWithLeftOutKeys : kCutFormat;
+  io(as_fixed(format), as_fixed(cut.id), cut.wall_ms);
+  io.require(format == kCutFormat || format == kCutFormatWithLeftOutKeys);
+  io.until_end(cut.parts, [&](CutPart& part) {
+    io(part);
+    if (format == kCutFormatWithLeftOutKeys) io(part.left_out);
+  });
 }
 std::string Cut::encode() const { return to_bytes(*this); }
 std::optional<Cut> Cut::decode(std::string_view bytes) { return from_bytes<Cut>(bytes); }

@@ -21,6 +21,9 @@ struct CutPart {
   // enough, though a follower may lack the snapshot. In a convergent range the rows of all these nodes have to be
   // merged.
   std::vector<NodeId> holders;
+  // A key move was copying the keys with these prefixes into the range's first database. The snapshot has them in their
+  // source, so whoever reads the range skips them.
+  std::vector<std::string> left_out = {};
 
   bool convergent() const { return mark.value == 0; }
 };

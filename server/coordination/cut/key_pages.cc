@@ -158,6 +158,7 @@ class PageReader {
 
   bool is_wanted(std::string_view key) const {
     const auto begins_key = [key](const std::string& prefix) { return key.starts_with(prefix); };
+    if (database_ == 0 && std::ranges::any_of(page_request_.left_out, begins_key)) return false;
     return page_request_.prefixes.empty() ||
            (database_ == 0 && std::ranges::any_of(page_request_.prefixes, begins_key));
   }
@@ -425,12 +426,15 @@ ExportPageRequest make_count_and_digest_request(uint64_t now_ms) {
 
 void fields(auto& io, ExportPageRequest& r) {
   bool has_retention = r.retention_ms != 0, has_prefixes = !r.prefixes.empty(), has_rules = !r.ruled_prefixes.empty();
-  io(r.dialect, as_bits<uint64_t>(r.survey, r.skips_unreadable, r.only_counts, has_retention, has_prefixes, has_rules));
+  bool leaves_out = !r.left_out.empty();
+  io(r.dialect, as_bits<uint64_t>(r.survey, r.skips_unreadable, r.only_counts, has_retention, has_prefixes, has_rules,
+                                  leaves_out));
   io(r.now_ms, r.bytes, r.checksum);
   io.require(r.bytes > 0);
   if (has_retention) io(r.retention_ms);
   if (has_prefixes) io(r.prefixes);
   if (has_rules) io(r.ruled_prefixes);
+  if (leaves_out) io(r.left_out);
   io.rest(r.place);
   if (io.kReads) r.counts = r.only_counts;
 }

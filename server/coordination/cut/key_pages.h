@@ -37,6 +37,7 @@ struct ExportPageRequest {
   std::vector<std::string> prefixes = {};
   // The keys with these prefixes are written into database 0, through which prefix rules let applications reach them.
   std::vector<std::string> ruled_prefixes = {};
+  std::vector<std::string> left_out = {};  // See CutPart::left_out.
 
   std::string encode() const;
   static std::optional<ExportPageRequest> decode(std::string_view encoded);

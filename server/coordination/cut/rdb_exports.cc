@@ -76,6 +76,7 @@ class RdbExports::Export : public std::enable_shared_from_this<Export> {
     const KeyspaceId keyspace = cut_.parts[part_].range.keyspace_id;
     if (dialect_.cairn_types) page_request_.retention_ms = directory_->keyspace(keyspace).retention_ms;
     page_request_.ruled_prefixes = prefixes_exported_into_first_database(*directory_, keyspace);
+    page_request_.left_out = cut_.parts[part_].left_out;
     cut_.parts[part_].convergent() ? read_copies() : read_page(cut_.parts[part_].holders.size());
   }
 

@@ -45,8 +45,8 @@ bool is_minority(Consistency level, size_t replicas) {
 }
 
 // The source of a move refuses its keys shortly before they have a new keyspace, so listings must wait then.
-KnownFences make_known_fences(const Directory& directory) {
-  KnownFences fences = fenced_prefixes_by_keyspace(directory);
+PrefixFences make_known_fences(const Directory& directory) {
+  PrefixFences fences = fenced_prefixes_by_keyspace(directory);
   if (const std::optional<KeyMove>& move = directory.key_moves().running; move && !move->has_switched()) {
     std::erase_if(fences[move->source],
                   [&](const std::string& prefix) { return std::ranges::contains(move->prefixes, prefix); });
@@ -112,7 +112,7 @@ void SystemRowStore::reload_settings_from_directory() {
     choices.database_zero = std::make_shared<DatabaseZero>(
         choices.make_database_zero([](KeyspaceId id) { return consensus::is_convergent(id); }));
   }
-  choices.known_fences = std::make_shared<KnownFences>(make_known_fences(node_.directory));
+  choices.known_fences = std::make_shared<PrefixFences>(make_known_fences(node_.directory));
   pub_sub_.shared_audience()->set_database_zero(choices.database_zero);
   if (!std::exchange(hub_.keyspaces, std::move(choices)).known) loop_.run_later([this] { hub_.resume_postponed(); });
   import_watch_.on_settings_reloaded();

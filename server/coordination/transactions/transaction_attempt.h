@@ -56,7 +56,7 @@ class TransactionAttempt : public std::enable_shared_from_this<TransactionAttemp
     uint64_t writer = 0;  // The connection that has sent the commands. 0: they are from several.
     // A key that its range refuses is moving to another keyspace, where a later attempt will find it.
     bool follows_moves = false;
-    std::shared_ptr<const KnownFences> known_fences = {};  // They belong to the routes that the attempt follows.
+    std::shared_ptr<const PrefixFences> known_fences = {};  // They belong to the routes that the attempt follows.
     bool must_divide = false;  // The commands cannot run together, whatever their keys hold.
     // The attempt ends only when every range has applied its writes, and not as soon as the commit is decided.
     bool awaits_all = false;

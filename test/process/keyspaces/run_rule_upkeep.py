@@ -1,5 +1,7 @@
 #!/usr/bin/env python3
 """What an operator does with prefix rules: numbers, confirmations, the settings of moved keys, the way back, exports and backups."""
+import functools
+from collections.abc import Callable
 from pathlib import Path
 
 from harness.backup_place import Place
@@ -212,10 +214,52 @@ def backup_during_a_move(workspace: Workspace) -> None:
     wait_for(lambda: site.get("jobs/key-move-1")["state"] == "done", "the end of the move", 120)
 
 
+def backup_during_a_move_back(workspace: Workspace) -> None:
+    """A backup and an export that are taken while a keyspace receives keys have each of them once, in its source."""
+    site, keys = make_site(workspace), 40_000
+    site.run("keyspace create pages --prefix page: --ranges 1")
+    site.run("keyspace create other --ranges 1")
+    site.send([*(("SET", "page:%d" % i, i) for i in range(keys)), ("SELECT", 17), ("SET", "own", 1)])
+    file = Path(workspace.sub("files"), "dump.rdb")
+    numbers = {"pages": 16, "other": 17}
+
+    def owner() -> str:
+        return "pages" if site.get("keyspaces/pages")["prefixes"] else "other"
+
+    def while_copying(act: Callable[[], bool]) -> None:
+        """Moves the keys to the other keyspace. That is repeated if the job was faster than `act`."""
+        for _ in range(6):
+            source, target = owner(), "other" if owner() == "pages" else "pages"
+            call(site.asked, "POST", "/v1/keyspaces/%s/move-prefixes" % target, {"prefixes": ["page:"]})
+            wait_for(functools.partial(lambda number: site.call("DBSIZE", database=number) > 1, numbers[target]), "copied rows")
+            in_time = owner() == source and act()
+            wait_for(lambda: not site.get("jobs"), "the end of the move", 120)
+            if in_time:
+                return
+        expect(False, "nothing could be saved during a move")
+
+    export = "export --from 127.0.0.1:%d --for redis-7.0 %s" % (site.asked.client, file)
+    while_copying(lambda: "%d keys" % (keys + 1) in site.run(export, code=None).replace(",", ""))
+    saved: list[str] = []
+
+    def save() -> bool:
+        known = site.ids()
+        if site.call("SAVE") != b"OK":
+            return False
+        saved.append([one for one in site.ids() if one not in known][-1])
+        return True
+    while_copying(save)
+    site.run("backup verify " + saved[-1])
+    new = make_site(workspace, "new")
+    new.run("backup restore " + saved[-1])
+    sizes = sorted(new.call("DBSIZE", database=number) for number in numbers.values())
+    expect(new.call("DBSIZE") == keys and sum(sizes) == keys + 1, "the restored keyspaces have %s keys" % sizes)
+
+
 def main() -> None:
     runner = Runner(__doc__)
     for check in (renumbering, confirmation, moved_settings, way_back, restores_across_moves, way_back_into_whole,
-                  export_and_import, backup_during_a_move):
+                  export_and_import, backup_during_a_move, backup_during_a_move_back):
         runner.check("rule_upkeep_" + check.__name__, check)
     runner.finish()
 

@@ -270,7 +270,7 @@ class KeyMoveConsequences {
   }
 
   void add_backups() {
-    lines_.emplace_back(directory_.level() >= kRuleUpkeepLevel && !move_.has_live_target()
+    lines_.emplace_back(directory_.level() >= kRuleUpkeepLevel
                             ? "Restores cannot begin while the job runs, nor backups and exports from its switch on."
                             : "Backups, restores and exports cannot begin while the job runs.");
     if (BackupCatalog::of(directory_).good_ms() == 0) return;

@@ -185,6 +185,7 @@ TEST_CASE("cuts and the pages of exports have their golden bytes, and damaged on
   range.members = {{{1}, {2}}};
   golden.add("cut/empty", Cut{301, 302, {}});
   golden.add("cut", Cut{301, 302, {{range, {303}, {{1}, {304}}}, {range, {}, {}}}});
+  golden.add("cut/left-out", Cut{301, 302, {{range, {303}, {{1}}, {"a:", "b:"}}, {range, {}, {}}}});
 
   golden.add("request/survey", ExportPageRequest{"redis", true, 301, 302, 303, "place"});
   golden.add("request/retention", ExportPageRequest{"cairn", false, 1, 2, 3, "", true, false, false, 304});
