@@ -36,7 +36,7 @@ struct Plan {
   const SharedCondition* condition = nullptr;  // With it, there are no faults.
   const LastingRefusal* refusal = nullptr;     // With it, there are no faults either.
   bool idle = false;
-  bool converts = false;  // At the end, the keyspace is converted into one with the same settings.
+  bool converts = false;  // At the end, the keyspace is converted into one with the same settings, and gets a prefix.
   Duration distance = 0;
   uint64_t slowness = 1;  // All disks and processors take so many times as long.
 
@@ -173,34 +173,42 @@ class Life {
     await_replies(served);
     count_situations(judged);
     judge(before, judged, served);
-    if (plan_.converts) convert_keyspace();
+    using enum server::Request::Kind;
+    if (plan_.converts && run_key_move(kBeginKeyMove, "(keyspace converted)"))
+      run_key_move(kMovePrefixes, "(prefix moved in)");
   }
 
   // The fault lasts, and the clients of healthy nodes must not notice the job.
-  void convert_keyspace() {
+  bool run_key_move(server::Request::Kind kind, const std::string& situation) {
     size_t healthy = 0;
     while (!plan_.faults.is_healthy(healthy)) ++healthy;
     SimMachine& machine = cluster_.machine(healthy);
     const server::Directory& directory = machine.node()->directory();
     const KeyspaceId id = machine.node()->data_plane().router().hub().keyspaces.by_number.at(kKeyspaceNumber);
-    const server::Request request{.kind = server::Request::Kind::kBeginKeyMove,
-                                  .serial = 1,
-                                  .text = server::KeyMoveOrder{true, directory.keyspace(id).encode()}.encode()};
+    const auto& moves = [&directory]() -> const server::KeyMoves& { return directory.key_moves(); };
+    const bool converts = kind == server::Request::Kind::kBeginKeyMove;
+    server::KeyspaceRecord wanted = directory.keyspace(id);
+    if (!converts) wanted.rules = {{"arriving:"}};
+    const uint64_t serial = moves().last_serial + 1;
+    const server::Request request{
+        .kind = kind, .serial = serial, .text = server::KeyMoveOrder{converts, wanted.encode()}.encode()};
     const Instant began = world_.now();
     machine.run_on_loop([&machine, request] {
       machine.node()->admin().submit_operator_request(request, false, [](const std::string& /*reply*/) {});
     });
-    const auto& moves = [&directory]() -> const server::KeyMoves& { return directory.key_moves(); };
-    cluster_.run_until([&] { return !moves().ended.empty(); }, kConverts);
+    cluster_.run_until([&] { return moves().ended.size() == serial; }, kConverts);
     const Window window{began, pass(kSecond).to};
     await_replies(window);
-    if (moves().switches == 0) {
-      return demands_.miss("conversion", moves().running         ? "it waits: " + moves().running->progress.waits_for
-                                         : moves().ended.empty() ? "it has not begun"
-                                                                 : moves().ended.back().reason);
+    if (moves().switches != serial) {
+      demands_.miss(converts ? "conversion" : "move of a prefix",
+                    moves().running                 ? "it waits: " + moves().running->progress.waits_for
+                    : moves().ended.size() < serial ? "it has not begun"
+                                                    : moves().ended.back().reason);
+      return false;
     }
-    ++report_.faults["(keyspace converted)"];
+    ++report_.faults[situation];
     demands_.no_errors(window);
+    return !moves().running;
   }
 
   void endure(const SharedCondition& condition) {
