@@ -39,6 +39,7 @@
 #include "server/node/node.h"
 #include "server/observe/logging.h"
 #include "server/observe/process_facts.h"
+#include "server/runtime/adaptive_log_writer.h"
 #include "server/runtime/aio_reader.h"
 #include "server/runtime/background_pool.h"
 #include "server/runtime/event_loop.h"
@@ -47,7 +48,6 @@
 #include "server/runtime/thread_priority.h"
 #include "server/runtime/thread_writer.h"
 #include "server/runtime/uring_reader.h"
-#include "server/runtime/uring_writer.h"
 #include "storage/io/real_file_system.h"
 #include "storage/tablet/tablet_store.h"
 
@@ -55,7 +55,6 @@ namespace cairn::server {
 namespace {
 
 constexpr Duration kDrainLimit = 2 * kSecond;
-constexpr Duration kLoopWait = kMillisecond;  // docs/design/storage.md#wal-writes
 constexpr Duration kFlushLimit = 1500 * kMillisecond;
 constexpr Duration kLoadingPatience = 500 * kMillisecond;
 constexpr Duration kLeaveLimit = 500 * kMillisecond;
@@ -422,8 +421,10 @@ class Daemon {
     if (config_.log_writer == "thread") {
       writer_ = std::make_unique<ThreadDurableWriter>(loop_);
     } else if (config_.log_writer == "uring") {
-      writer_ = UringDurableWriter::create(loop_, kLoopWait);
-      if (!writer_) log_line(LogLevel::kInfo, "no io_uring here: the log is written inline");
+      writer_ = make_adaptive_log_writer(loop_, [this] {
+        const KeyLookupMetrics& lookups = node_.data_plane().counters().replica.lookups;
+        return lookups.hits.get() + lookups.misses.get();
+      });
     }
     if (!writer_) writer_ = std::make_unique<storage::InlineDurableWriter>();
     DataPlaneEnvironment env;
