@@ -38,9 +38,6 @@ bool may_have_lost_unique_values(ReplicaState& replica, const indexing::Catalog&
 // its lease left.
 constexpr Duration kLockWaitMax = kSecond;
 constexpr Duration kResolveAgainAfter = kSecond;
-constexpr Duration kChangeWaitTime = 4 * kSecond;
-// A key stays reserved for a woken client for at most this long, in case its node has failed.
-constexpr Duration kReservationTime = 100 * kMillisecond;
 // If the open transactions do not finish within the drain time, the range accepts new ones for an equal time, and then
 // drains for twice as long.
 constexpr Duration kFirstDrain = 200 * kMillisecond, kLongestDrain = 4 * kSecond;
@@ -601,9 +598,8 @@ ReplyDelivery TransactionParticipant::await_key_change(const CommandCall& call, 
   released_ = released_ || change_waiters_.any_reserved();
   replica_.touch();
   if (changed) return ReplyDelivery::kWritten;
-  return change_waiters_.register_or_replace_waiter(call, replica_.loop.now() + kChangeWaitTime)
-             ? ReplyDelivery::kDeferred
-             : write_step_reply(reply, kStepDone);
+  return change_waiters_.register_or_replace_waiter(call, replica_.loop.now()) ? ReplyDelivery::kDeferred
+                                                                               : write_step_reply(reply, kStepDone);
 }
 
 std::string_view TransactionParticipant::renew_lock_lease(const TransactionStep& step) {
@@ -687,7 +683,7 @@ void TransactionParticipant::release_locks(const Holder& holder) {
 // Even a key with a shared lock can change: a read does not wait for such locks, and deletes the key if it has expired.
 void TransactionParticipant::note_effects(const CommandCall& call, std::string_view operations) {
   if (!change_waiters_.empty())
-    change_waiters_.wake_waiters_of_written_keys(operations, replica_.loop.now() + kReservationTime);
+    change_waiters_.wake_waiters_of_written_keys(operations, has_databases(replica_.shape), replica_.loop.now());
   if (snapshot_ && !is_read_or_shared_lock(call) && !is_transaction_step(*call.spec)) end_snapshot_lock();
   if (locks_.has_shared()) for_each_key(*call.spec, call.argv, [&](std::string_view key) { break_shared_locks(key); });
 }

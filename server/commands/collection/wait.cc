@@ -34,6 +34,15 @@ std::optional<Duration> Wait::recheck_interval() const {
       [](uint64_t ms) -> Duration { return std::clamp<uint64_t>(ms / 10, 100, 1000) * kMillisecond; });
 }
 
+std::string Wait::line(uint8_t database) const {
+  if (!takes()) return {};
+  std::string name = std::string(1, static_cast<char>(database)).append(to_string(type));
+  // Only the first client of a line is woken, so all clients of a line must be able to claim the same entries.
+  if (claim_idle_ms) name += std::to_string(*claim_idle_ms);
+  if (group) name.append(":").append(*group);
+  return name;
+}
+
 std::string_view parse_timeout_seconds(std::string_view text, uint64_t& ms) {
   long double seconds = 0;
   if (!parse_float(text, seconds)) return "ERR timeout is not a float or out of range";

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <optional>
+#include <string>
 #include <vector>
 
 #include "server/commands/command.h"
@@ -21,6 +22,8 @@ struct Wait {
   std::optional<Duration> recheck_interval() const;
   // Whether serving the command consumes an element. XREAD does not, so all its waiting clients get a new entry.
   bool takes() const { return type != ValueType::kStream || group; }
+  // Clients with the same key and the same line compete for the same elements. It is empty unless takes().
+  std::string line(uint8_t database) const;
 };
 
 // Returns nothing if the command does not block, or if its evaluator will answer an error.

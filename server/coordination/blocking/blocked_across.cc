@@ -5,6 +5,7 @@
 #include "server/commands/collection/wait.h"
 #include "server/commands/transaction.h"
 #include "server/coordination/transactions/transaction_coordinator.h"
+#include "server/replica/waiting/key_change_waiters.h"
 
 namespace cairn::server {
 
@@ -18,11 +19,15 @@ BlockedAcross::BlockedAcross(BlockedConnections& table, TransactionCoordinator& 
   keys_.assign(wait.keys.begin(), wait.keys.end());
   takes_ = wait.takes();
   recheck_interval_ = wait.recheck_interval();
+  place_in_line_ = PlaceInLine{arrival_us_, wait.type != ValueType::kStream, wait.line(call.place.database)}.encode();
 }
 
 void BlockedAcross::start_next_attempt() {
   if (under_way_) return;
-  if (end_) return finish_with_nil_or_error();
+  if (end_) {
+    return_reservations();
+    return finish_with_nil_or_error();
+  }
   under_way_ = true;
   changed_ = false;
   schedule_next_attempt(deadline_);
@@ -44,8 +49,11 @@ void BlockedAcross::start_next_attempt() {
 
 void BlockedAcross::on_attempt_reply(std::string_view reply, const KeyMoments* moments) {
   under_way_ = false;
+  const bool has_found_nothing =
+      moments != nullptr && !reply.starts_with('-') && !reply.starts_with(verdict_text(Verdict::kReply));
+  has_found_nothing && !end_ ? reservations_.clear() : return_reservations();
   if (reply.starts_with(verdict_text(Verdict::kReply))) return unblock_or_follow_keys(reply.substr(1), words_);
-  if (moments == nullptr || reply.starts_with('-')) return unblock_or_follow_keys(reply, words_);
+  if (!has_found_nothing) return unblock_or_follow_keys(reply, words_);
   if (end_) return finish_with_nil_or_error();
   if (std::vector<std::string_view> ids;
       reply.starts_with(verdict_text(Verdict::kIds)) && read_words(reply.substr(1), ids))
@@ -72,11 +80,12 @@ void BlockedAcross::await_key_changes(const KeyMoments& moments) {
     const auto report = [this, weak = weak_from_this(), attempt = attempts_, sender, client,
                          key = of_range.first](std::string_view reply) {
       const auto alive = weak.lock();
-      // Return a key reservation that no further attempt is going to use.
-      if (!(alive && schedule_retry_on_key_change(attempt, reply)) && reply == kKeyReserved)
-        sender.send(kListenStep, key, {client, {}, {}, {}});
+      const bool is_used = alive && schedule_retry_on_key_change(attempt, reply);
+      if (reply != kKeyReserved) return;
+      const auto give_back = [=] { sender.send(kListenStep, key, {client, {}, {}, {}}); };
+      is_used ? reservations_.push_back(give_back) : give_back();
     };
-    sender.send(kListenStep, of_range.first, {client, {}, of_range.second, {}}, report);
+    sender.send(kListenStep, of_range.first, {client, place_in_line_, of_range.second, {}}, report);
   }
 }
 
@@ -89,6 +98,11 @@ bool BlockedAcross::schedule_retry_on_key_change(uint64_t attempt, std::string_v
   }
   schedule_next_attempt(kNextTurn);
   return changed_ = true;
+}
+
+// The command may have left an element in a key, for which no other client has been woken.
+void BlockedAcross::return_reservations() {
+  for (const std::function<void()>& give_back : std::exchange(reservations_, {})) give_back();
 }
 
 }  // namespace cairn::server

@@ -1,6 +1,8 @@
 // A command that is blocked on keys of several slots (docs/design/transactions.md).
 #pragma once
 
+#include <functional>
+
 #include "server/coordination/blocking/blocked_connections.h"
 #include "server/coordination/transactions/transaction_batch.h"
 
@@ -22,8 +24,12 @@ class BlockedAcross final : public BlockedCommand {
   void on_attempt_reply(std::string_view reply, const KeyMoments* moments);
   void await_key_changes(const KeyMoments& moments);
   bool schedule_retry_on_key_change(uint64_t attempt, std::string_view reply);  // Returns whether an attempt follows.
+  void return_reservations();
 
   TransactionCoordinator& transactions_;
+  std::string place_in_line_;
+  // Each returns a reservation that a leader has made for the next attempt, or for the one under way.
+  std::vector<std::function<void()>> reservations_;
   std::vector<std::string> words_, keys_;
   std::optional<Duration> recheck_interval_;
   bool takes_ = false;

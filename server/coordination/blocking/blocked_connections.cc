@@ -12,12 +12,14 @@ BlockedCommand::BlockedCommand(BlockedConnections& table, const CommandCall& cal
       table_(table),
       range_router_(table.range_router_),
       call_{call.spec, {}, call.place, call.proto, call.target},
-      deadline_(deadline) {}
+      deadline_(deadline),
+      // The clock has only millisecond resolution, so a counter keeps the times distinct.
+      arrival_us_(table.last_arrival_us_ = std::max(table.last_arrival_us_ + 1, loop_.own_clock().wall_ms() * 1000)) {}
 
 void BlockedCommand::schedule_next_attempt(Instant due) {
   CAIRN_ASSERT(!left_);
-  table_.due_.erase({std::exchange(due_, due), arrival_});
-  if (due != kNever) table_.due_.emplace(std::pair(due, arrival_), this);
+  table_.due_.erase({std::exchange(due_, due), arrival_us_});
+  if (due != kNever) table_.due_.emplace(std::pair(due, arrival_us_), this);
   table_.arm_timer();
 }
 
@@ -56,7 +58,6 @@ void BlockedCommand::finish_with_nil_or_error() {
 void BlockedConnections::add_and_start_first_attempt(const std::shared_ptr<BlockedCommand>& command) {
   const bool is_only_one = by_session_.emplace(command->call_.target.id, command).second;
   CAIRN_ASSERT(is_only_one);
-  command->arrival_ = ++last_arrival_;
   command->start_next_attempt();
 }
 

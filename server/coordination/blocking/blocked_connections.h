@@ -52,10 +52,10 @@ class BlockedCommand : protected DataPlanePart, public std::enable_shared_from_t
   Instant deadline_;
   // Why the wait has to end, once it has to. If an attempt under way pops an element, the client still gets it.
   std::optional<Unblock> end_;
+  const uint64_t arrival_us_;  // When the command has blocked. No other command of this node has the same time.
 
  private:
   friend class BlockedConnections;
-  uint64_t arrival_ = 0;
   Instant due_ = kNever;
   bool left_ = false;
 };
@@ -90,7 +90,7 @@ class BlockedConnections : DataPlanePart {
   // The scheduled attempts, sorted by their time and then by the order in which the commands blocked.
   std::map<std::pair<Instant, uint64_t>, BlockedCommand*> due_;
   Instant armed_ = kNever;
-  uint64_t last_arrival_ = 0;
+  uint64_t last_arrival_us_ = 0;
   bool stopped_ = false;
 };
 

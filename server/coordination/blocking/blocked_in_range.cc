@@ -33,11 +33,9 @@ BlockedInRange::BlockedInRange(BlockedConnections& table, Shared& shared, const 
       range_(range_router_.range_at(call).value_or(kAnyRange)),
       takes_(wait.takes()),
       renew_every_(wait.recheck_interval().value_or(kRenewEvery)) {
-  // The clock has only millisecond resolution, so a counter keeps the arrival times distinct.
-  shared.last_arrival_us = std::max(shared.last_arrival_us + 1, loop_.own_clock().wall_ms() * 1000);
   ticket_ = {.client = {node_.identity.node, node_.identity.incarnation.value, call.target.id},
              .command = shared.last_attempt + 1,
-             .arrival_us = shared.last_arrival_us,
+             .arrival_us = arrival_us_,
              .unserved_to = known_commit_index().value};
 }
 

@@ -26,7 +26,6 @@ class BlockedInRange final : public BlockedCommand {
     // For each range, the latest election term in which it is known to have had a leader.
     std::map<RangeId, uint64_t> terms = {};
     uint64_t last_attempt = 0;
-    uint64_t last_arrival_us = 0;
   };
   BlockedInRange(BlockedConnections& table, Shared& shared, const CommandCall& call, const Wait& wait,
                  Instant deadline);

@@ -15,15 +15,6 @@ namespace cairn::server {
 namespace {
 // Returns the name of the queue (line) in which a client waits for a key. It includes the database, because keys of the
 // same name share one table of lines.
-std::string wait_queue_name(const Wait& wait, KeyPlace place) {
-  if (!wait.takes()) return {};
-  std::string line = std::string(1, static_cast<char>(place.database)).append(to_string(wait.type));
-  // Only the first client of a line is woken, so all clients of a line must be able to claim the same entries.
-  if (wait.claim_idle_ms) line += std::to_string(*wait.claim_idle_ms);
-  if (wait.group) line.append(":").append(*wait.group);
-  return line;
-}
-
 size_t waiter_memory_bytes(const Waiter& waiter) {
   return waiter.command.size() + (1 + waiter.keys.size()) * sizeof(Waiter);
 }
@@ -51,7 +42,7 @@ bool BlockedClientQueues::has_woken_competitor(KeyPlace place, const Wait& wait)
   return !empty() && wait.takes() && std::ranges::any_of(wait.keys, [&](std::string_view key) {
     const auto lines = lines_.find(meta_key_of(place.keyspace, key));
     if (lines == lines_.end()) return false;
-    const auto line = lines->second.by_name.find(wait_queue_name(wait, place));
+    const auto line = lines->second.by_name.find(wait.line(place.database));
     return line != lines->second.by_name.end() &&
            waiters_.at(line->second.begin()->second).keys.find(key)->second.woken;
   });
@@ -72,7 +63,7 @@ void BlockedClientQueues::add(const CommandCall& call, const Attempt& attempt, K
   const BlockingTicket& ticket = attempt.ticket;
   CAIRN_ASSERT(!waiters_.contains(ticket.client));
   Waiter& waiter = waiters_[ticket.client] = {
-      ticket, OwnedCommand(call), wait_queue_name(attempt.wait, call.place), {}, now + kWaiterLease};
+      ticket, OwnedCommand(call), attempt.wait.line(call.place.database), {}, now + kWaiterLease};
   waiter.unchecked = keys == Keys::kUnchecked;
   // In reverse order, because each woken key goes to the front and the first key must be checked first.
   for (size_t index = attempt.wait.keys.size(); index-- > 0;) {

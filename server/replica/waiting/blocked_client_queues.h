@@ -22,9 +22,7 @@ struct Waiter {
   };
   BlockingTicket ticket;
   OwnedCommand command;
-  // Names the queue in which the client waits: clients with the same key and the same `line` compete for the same
-  // elements. It is empty for a command that takes nothing, such as XREAD.
-  std::string line;
+  std::string line;  // See Wait::line().
   std::map<std::string, Key, std::less<>> keys;
   Instant lease_end = 0;
   bool unchecked = false;  // The command has joined the queues before this leader has found its keys empty.
