@@ -11,6 +11,7 @@ from .results import BEFORE, CAIRN, CLIENT_LOAD, ETCD, PACKAGE, REDIS_7, REDIS_8
 PERFORMANCE, README, CHART = "docs/reference/benchmarks.md", "README.md", "docs/pictures/speed.svg"
 TITLE = "Cairn's throughput compared with Redis, Valkey and etcd"
 README_COMMANDS = ("SET, no pipeline", "SET", "GET", "ZINCRBY")
+ONLY_PRINTED = ("forwarding", "uring", "counts", "engine")  # sections without a table on the page
 
 
 def panel_of(title: str, other: str, rows: dict[str, dict[str, str]], column: str = tables.RATIO) -> Panel:
@@ -113,16 +114,16 @@ def write(tree: pathlib.Path, results: list[Result]) -> list[str]:
     whole = {result.section: result for result in results if result.cells and not result.missing}
     if not whole and not said:
         raise ValueError("there are no results to write; run scripts/bench first")
+    whole = {section: result for section, result in whole.items() if section not in ONLY_PRINTED}
     if not whole:
-        return said
+        return said or [f"{PERFORMANCE} has no table for these sections"]
     page = (tree / PERFORMANCE).read_text()
     blocks = {section: tables.table_of(published(result)) for section, result in whole.items()}
-    if timed := [result for section, result in whole.items() if section != "counts"]:
-        blocks["setting"] = tables.setting(timed)
+    blocks["setting"] = tables.setting(list(whole.values()))
     for name, text in blocks.items():
         page = with_block(page, name, text)
-    files = {PERFORMANCE: page, **(summaries(page, (tree / README).read_text()) if timed else {})}
-    if timed and README not in files:
+    files = {PERFORMANCE: page, **summaries(page, (tree / README).read_text())}
+    if README not in files:
         said.append(f"{README} is not written: it needs the sections etcd, and one-node with {REDIS_8} or {VALKEY_9}")
     for name, text in files.items():
         (tree / name).write_text(text)
