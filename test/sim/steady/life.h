@@ -1,5 +1,4 @@
-// A life without faults, in which the planner must find the place of the leaders under a steady load, and then rest
-// (docs/internals/simulation.md).
+// A life without faults, in which the planner must find the place of the leaders under a steady load, and then rest.
 #pragma once
 
 #include "test/sim/life.h"

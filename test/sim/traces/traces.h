@@ -1,5 +1,4 @@
-// Compares the reply of CAIRN.TRACE with what the simulator itself has seen of the command
-// (docs/internals/simulation.md).
+// Compares the reply of CAIRN.TRACE with what the simulator itself has seen of the command.
 #pragma once
 
 #include "test/sim/life.h"

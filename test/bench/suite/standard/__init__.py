@@ -1,1 +1,1 @@
-"""The sections that a plain scripts/bench runs, and whose tables --write puts into the manual."""
+"""The sections that a plain scripts/bench runs, and most of whose tables --write puts into the manual."""
