@@ -185,7 +185,9 @@ Result<TableProperties> parse_properties(std::string_view bytes, const std::stri
       case kRun: p.info.run = value.varint(); break;
       case kLevel: p.info.level = static_cast<uint32_t>(value.varint()); break;
       case kSmallest: p.info.smallest = field; break;
-      case kLargest: p.info.largest = field; break;
+      case kLargest:  // A key of megabytes often has a table of its own.
+        p.info.smallest == field ? p.info.largest = p.info.smallest : p.info.largest = field;
+        break;
       case kEntries: p.info.entries = value.varint(); break;
       case kPointTombstones: p.point_tombstones = value.varint(); break;
       case kPrefixTombstoneCount: prefix_count = value.varint(); break;

@@ -20,13 +20,15 @@ constexpr uint64_t kRollBytes = 4u << 20;  // and ten times the last snapshot
 
 // Record: length u32 | crc32c u32 of the rest | number u64 | payload. Numbers are dense from 0 in each file.
 std::string encode_record(uint64_t number, std::string_view payload) {
-  std::string body;
-  put_u64(body, number);
-  body.append(payload);
+  constexpr size_t kChecksumAt = sizeof(uint32_t), kBodyAt = 2 * sizeof(uint32_t);
   std::string out;
+  out.reserve(kRecordHeader + payload.size());
   put_u32(out, static_cast<uint32_t>(payload.size()));
-  put_u32(out, crc32c(body));
-  return out + body;
+  put_u32(out, 0);
+  put_u64(out, number);
+  out += payload;
+  write_fixed(&out[kChecksumAt], crc32c(std::string_view(out).substr(kBodyAt)));
+  return out;
 }
 
 std::optional<std::string_view> record_at(std::string_view bytes, size_t at, uint64_t number) {
@@ -87,9 +89,22 @@ Error undecided(Error error) {
   return error;
 }
 
-Result<std::unique_ptr<File>> write_new(FileSystem& fs, const std::string& path, std::string_view bytes) {
+// Tables name their first and last keys, which can take megabytes. So the state is not encoded in one piece.
+Result<std::unique_ptr<File>> write_new(FileSystem& fs, const std::string& path, uint32_t features,
+                                        const ManifestState& state, uint64_t& file_bytes) {
+  constexpr size_t kPieceBytes = 1U << 20;
   CAIRN_TRY(auto file, fs.open(path, OpenMode::kCreateNew));
-  CAIRN_TRY_VOID(file->write_at(0, bytes));
+  uint64_t records = 0;
+  std::string piece = encode_record(records++, header_payload(features));
+  for (const auto& [life, tablet] : state.tablets) {
+    if (piece.size() >= kPieceBytes) {
+      CAIRN_TRY_VOID(file->write_at(file_bytes, piece));
+      file_bytes += std::exchange(piece, {}).size();
+    }
+    piece += encode_record(records++, encode_edits({state.snapshot(life)}));
+  }
+  CAIRN_TRY_VOID(file->write_at(file_bytes, piece));
+  file_bytes += piece.size();
   CAIRN_TRY_VOID(file->sync());
   CAIRN_TRY_VOID(fs.sync_dir(parent_dir(path)));
   return file;
@@ -182,12 +197,8 @@ Result<void> Manifest::roll(uint32_t features) {
   char name[40];
   std::snprintf(name, sizeof name, "MANIFEST-%010llu", static_cast<unsigned long long>(number));
   const std::string path = join_path(dir_, name);
-  std::string bytes = encode_record(0, header_payload(features));
-  uint64_t records = 1;
-  for (const auto& [life, tablet] : state_.tablets) {
-    bytes += encode_record(records++, encode_edits({state_.snapshot(life)}));
-  }
-  auto file = write_new(fs_, path, bytes);
+  uint64_t bytes = 0;
+  auto file = write_new(fs_, path, features, state_, bytes);
   const Result<void> named = file ? name_as_current(fs_, dir_, name) : Result<void>(file.error());
   if (!named) {
     if (named.error().code == ErrorCode::kNoSpace) (void)fs_.remove(path);  // CURRENT is as it was.
@@ -195,9 +206,9 @@ Result<void> Manifest::roll(uint32_t features) {
   }
   if (!file_name_.empty()) (void)fs_.remove(join_path(dir_, file_name_));  // of no use any more, harmless if it stays
   file_ = std::move(*file);
-  next_record_ = records;
+  next_record_ = 1 + state_.tablets.size();
   file_name_ = name;
-  file_bytes_ = snapshot_bytes_ = bytes.size();
+  file_bytes_ = snapshot_bytes_ = bytes;
   features_ = features;
   return {};
 }

@@ -226,12 +226,18 @@ def backup_during_a_move_back(workspace: Workspace) -> None:
     def owner() -> str:
         return "pages" if site.get("keyspaces/pages")["prefixes"] else "other"
 
+    def begins(target: str) -> bool:
+        return bool(call(site.asked, "POST", "/v1/keyspaces/%s/move-prefixes" % target, {"prefixes": ["page:"]})[0] == 202)
+
+    def has_copies(target: str) -> bool:
+        return bool(site.call("DBSIZE", database=numbers[target]) > 1)
+
     def while_copying(act: Callable[[], bool]) -> None:
         """Moves the keys to the other keyspace. That is repeated if the job was faster than `act`."""
         for _ in range(6):
             source, target = owner(), "other" if owner() == "pages" else "pages"
-            call(site.asked, "POST", "/v1/keyspaces/%s/move-prefixes" % target, {"prefixes": ["page:"]})
-            wait_for(functools.partial(lambda number: site.call("DBSIZE", database=number) > 1, numbers[target]), "copied rows")
+            wait_for(functools.partial(begins, target), "the beginning of the move")
+            wait_for(functools.partial(has_copies, target), "copied rows")
             in_time = owner() == source and act()
             wait_for(lambda: not site.get("jobs"), "the end of the move", 120)
             if in_time:
@@ -249,6 +255,7 @@ def backup_during_a_move_back(workspace: Workspace) -> None:
         saved.append([one for one in site.ids() if one not in known][-1])
         return True
     while_copying(save)
+    wait_for(lambda: site.ids()[0] != saved[-1] and not site.get("jobs"), "the backup after the move")
     site.run("backup verify " + saved[-1])
     new = make_site(workspace, "new")
     new.run("backup restore " + saved[-1])
