@@ -1,5 +1,7 @@
 #!/usr/bin/env python3
-"""The commands of docs/using/tutorial.md and README.md print what these pages say. Only their ports are changed."""
+"""The commands of docs/using/tutorial.md, docs/using/systems.md and README.md print what these pages say.
+
+Only their ports are changed."""
 import os
 import re
 import signal
@@ -9,7 +11,7 @@ from pathlib import Path
 from harness.cluster import BINARY, ROOT, Demo, Failure, expect, free_base, wait_for
 from harness.runner import Runner
 
-CHANGES = re.compile(r"\bkill\b|redis-benchmark|--json|\b(split|decommission|create|set|lpush|sadd|mkdir|sed|delay|part|heal)\b")
+CHANGES = re.compile(r"\bkill\b|redis-benchmark|--json|\b(split|decommission|create|set|lpush|sadd|mset|flush|mkdir|sed|delay|part|heal)\b")
 LAB = "## Disturb the network"  # from here on the reader has another cluster
 
 
@@ -30,11 +32,13 @@ def lacks(output, wanted):
 
 
 def run_step(command, wanted, directory, admin):
+    """Returns what the command has printed."""
     output = []
+    environment = {**os.environ, "CAIRN_ADDRESS": admin, "PATH": "%s/build/release:%s" % (directory, os.environ["PATH"])}
 
     def prints_it():
         done = subprocess.run(["bash", "-c", command], cwd=directory, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
-                              stderr=subprocess.STDOUT, text=True, timeout=120, env={**os.environ, "CAIRN_ADDRESS": admin})
+                              stderr=subprocess.STDOUT, text=True, timeout=120, env=environment)
         output[:] = [done.stdout]
         return not lacks(done.stdout, wanted) and (bool(wanted) or done.returncode == 0)
 
@@ -43,6 +47,15 @@ def run_step(command, wanted, directory, admin):
         expect(prints_it() if CHANGES.search(command) else wait_for(prints_it, command, 90, 0.1), command)
     except Failure:
         raise Failure("%s printed %r, not %r" % (command, output[0][-600:], wanted)) from None
+    return output[0]
+
+
+def expect_trade_off(printed):
+    """The compaction lesson says that lcs writes more than twcs, reads less, and needs less space."""
+    rows = re.findall(r"^\d+ +(lcs|twcs) +(\d+\.\d+) +(\d+\.\d+) +(\d+\.\d+) ", printed, re.M)
+    expect([row[0] for row in rows] == ["lcs", "twcs"], "the amplifications: %s" % printed)
+    write, read, space = (float(lcs) - float(twcs) for lcs, twcs in zip(rows[0][1:], rows[1][1:]))
+    expect(write > 0 and read < 0 and space < 0, "the figures contradict the lesson: %s" % printed)
 
 
 def tutorial(workspace, lab=False):
@@ -63,13 +76,31 @@ def tutorial(workspace, lab=False):
                                              stdin=subprocess.DEVNULL, stderr=subprocess.DEVNULL))
             else:
                 # In a terminal redis-cli shows the type of a reply.
-                run_step(re.sub("^redis-cli", "redis-cli --no-raw", command), wanted, workspace.path, "127.0.0.1:%d" % (base + 2000))
+                command = re.sub("^redis-cli", "redis-cli --no-raw", command)
+                printed = run_step(command, wanted, workspace.path, "127.0.0.1:%d" % (base + 2000))
+                if "amplification" in command:
+                    expect_trade_off(printed)
         for job in jobs:
             expect(job.wait(30) == 0, "%s ended with %d" % (job.args[-1], job.returncode))
     finally:
         for job in jobs:
             job.send_signal(signal.SIGKILL)
             job.wait()
+
+
+def systems(workspace):
+    """Each keyspace of systems.md shows what the page says, and can be created after the tutorial."""
+    os.symlink(BINARY, os.path.join(workspace.sub("build/release"), "cairnd"))
+    base = free_base(3)
+    Demo(workspace.sub("cairn-demo"), port=base, name_ranges=False).wait_ready()
+    page, other = (Path(ROOT, "docs/using", name).read_text() for name in ("systems.md", "tutorial.md"))
+    for pattern in (r"keyspace create (\w+)", r"--number (\d+)"):
+        shared = set(re.findall(pattern, page)) & set(re.findall(pattern, other))
+        expect(not shared, "the tutorial also has the keyspaces %s" % shared)
+    all_steps = steps(re.sub(r"^```\n(?=cairnd keyspace create)", "```console\n$ ", page, flags=re.M))
+    expect(len(all_steps) > 10, "the page has only %d commands" % len(all_steps))
+    for command, *wanted in all_steps:
+        run_step(with_ports(command, base), wanted, workspace.path, "127.0.0.1:%d" % (base + 2000))
 
 
 def readme(workspace):
@@ -89,6 +120,7 @@ def main():
     runner = Runner(__doc__)
     runner.check("tutorial", tutorial)
     runner.check("tutorial_lab", lambda workspace: tutorial(workspace, lab=True))
+    runner.check("tutorial_systems", systems)
     runner.check("tutorial_readme", readme)
     runner.finish()
 
