@@ -287,7 +287,7 @@ cairn_process_test(platforms DEEP 100 KIND platform AFTER arm64_built)
 cairn_process_test(range_commands USUAL 5)
 cairn_process_test(service DEEP 100 KIND package)
 cairn_process_test(trace USUAL 3)
-cairn_process_test(tutorial SMOKE 22)
+cairn_process_test(tutorial SMOKE 45)
 cairn_process_test(upgrade USUAL 1)
 
 # A rolling upgrade from the previous release, which is built from the git history.
