@@ -14,7 +14,7 @@ function describeRestore(backup, { keyspace, as, replace }, gaps) {
       : "Nothing is replaced: the job fails if it finds keys there.",
     replace && !keyspace && "The function libraries and notify-keyspace-events are replaced too.",
     replace && !as && keyspace !== "default" &&
-      "A deleted keyspace displaces keys with its prefixes, and a keyspace such as db2 with its number.",
+      "The keys with its saved prefixes are replaced wherever they are now. A deleted keyspace also displaces one such as db2 with its number.",
     `Clients get LOADING in ${target} until the job ends.`,
     ...gaps.map((gap) => `In this backup, ${gap.text}.`),
     backup.damage && sentence(backup.damage) + ".",

@@ -228,6 +228,8 @@ Result<std::string> describe_what_restore_replaces(const OperatorCall& call, con
   const std::string names = input.text("--as", input.text("--keyspace", value_cell(saved)));
   std::string text =
       fmt::format("the keys and indexes of {} are backed up, and then replaced from {}", names, backup_description);
+  if (input.has("--keyspace") && !input.has("--as") && names != "default")
+    text += ". So are the keys with the prefixes that it had then, wherever they are now";
   if (!input.has("--keyspace")) text += ". So are notify-keyspace-events and the function libraries that it has";
   if (input.has("--users")) text += ". So are the users, roles and tokens that it has";
   CAIRN_TRY(const json present, call.client.get("/v1/keyspaces"));

@@ -22,11 +22,13 @@
 namespace cairn::server {
 namespace {
 
-// Lists the first few users with a selector that allows the database `allowed`, but not `denied`. Empty: there is none.
-std::string names_of_users_with_only(const NodeAdmin& node, uint32_t allowed, uint32_t denied) {
+// Lists the first few users with a selector that allows the database `allowed`, but none of `denied`. Empty: there is
+// none.
+std::string names_of_users_with_only(const NodeAdmin& node, uint32_t allowed, const std::vector<uint32_t>& denied) {
   constexpr size_t kNamesMax = 10;
   const auto is_affected = [&](const acl::Selector& selector) {
-    return selector.allows_database(allowed) && !selector.allows_database(denied);
+    const auto allows = [&](uint32_t number) { return selector.allows_database(number); };
+    return allows(allowed) && std::ranges::none_of(denied, allows);
   };
   std::vector<std::string> names;
   for (const auto& [name, user] : node.users().table()->users()) {
@@ -46,7 +48,7 @@ std::vector<std::string> consequences_of_renumbering(const NodeAdmin& node, cons
       fmt::format("Keyspace notifications and exports that name database {} will name database {}.", before.number,
                   after.number)};
   if (!before.rules.empty()) lines.emplace_back("Applications that reach the keys by their prefix need no change.");
-  if (const std::string names = names_of_users_with_only(node, before.number, after.number); !names.empty()) {
+  if (const std::string names = names_of_users_with_only(node, before.number, {after.number}); !names.empty()) {
     lines.push_back(
         fmt::format("These users will lose {} from their db= rules, and need {} to select the keyspace: {}.",
                     before.number, after.number, names));
@@ -64,7 +66,7 @@ std::vector<std::string> consequences_of_confirming(const NodeAdmin& node, const
   std::vector<std::string> lines{
       fmt::format("FLUSHDB in database 0 will also delete the keys with the prefix {}.", fmt::join(prefixes, " or ")),
       "Their keyspace notifications will arrive on the channels of database 0."};
-  if (const std::string names = names_of_users_with_only(node, 0, before.number); !names.empty())
+  if (const std::string names = names_of_users_with_only(node, 0, {before.number}); !names.empty())
     lines.push_back(fmt::format("These users will reach the keys, as far as their key patterns allow: {}.", names));
   return lines;
 }
@@ -105,6 +107,8 @@ class KeyMoveConsequences {
   std::vector<std::string> list() {
     if (move_.has_live_target()) {
       add_effects_of_handover();
+      add_users_who_lose_keys();
+      add_users_who_gain_keys();
       add_weaker_guarantees();
     } else if (move_.is_conversion()) {
       add_effects_of_conversion();
@@ -191,11 +195,17 @@ class KeyMoveConsequences {
   }
 
   void add_users_who_lose_keys() {
-    if (directory_.level() >= kRuleUpkeepLevel && is_default(move_.source)) return;
-    const std::string names = names_of_users_with_only(node_, source_.number, target_.number);
+    // From that level on, the users of database 0 keep the keys.
+    const uint32_t also_enough = directory_.level() >= kRuleUpkeepLevel ? 0 : target_.number;
+    const std::string names = names_of_users_with_only(node_, source_.number, {target_.number, also_enough});
     if (names.empty()) return;
     lines_.push_back(fmt::format("These users will lose the keys, unless you add {} to their db= rules first: {}.",
                                  target_.number, names));
+  }
+
+  void add_users_who_gain_keys() {
+    if (const std::string names = names_of_users_with_only(node_, target_.number, {source_.number, 0}); !names.empty())
+      lines_.push_back(fmt::format("These users will reach the keys, as far as their key patterns allow: {}.", names));
   }
 
   // The request may have named none of them, and then they come from the source.
