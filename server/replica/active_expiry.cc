@@ -76,7 +76,13 @@ void ActiveExpiry::delete_expired_fields_and_retry(WaitingCommand& waiting, std:
   waiting.state.overdue.reset();
   waiting.state.forget_rows();
   waiting.waits_for = WaitsFor::kBatch;
-  batches_.after(batches_.newest(), runner_.with_waiting(waiting.id, &runner_, &CommandRunner::start_again));
+  batches_.after(batches_.newest(), runner_.with_waiting(waiting.id, this, &ActiveExpiry::retry_after_others));
+}
+
+// The deletion may take hundreds of log entries. Reads of live fields that have come meanwhile need not wait for it.
+void ActiveExpiry::retry_after_others(WaitingCommand& waiting) {
+  queues_.move_behind_other_connections(waiting);
+  runner_.start_again(waiting);
 }
 
 }  // namespace cairn::server

@@ -18,7 +18,7 @@ struct WaitingCommand;
 // Thread safety: on the range loop.
 class ActiveExpiry {
  public:
-  ActiveExpiry(ReplicaState& replica, CommandRunner& runner, ProposalBatcher& batches, const CommandQueues& queues,
+  ActiveExpiry(ReplicaState& replica, CommandRunner& runner, ProposalBatcher& batches, CommandQueues& queues,
                RowFetcher& fetcher)
       : replica_(replica), runner_(runner), batches_(batches), queues_(queues), fetcher_(fetcher) {}
 
@@ -32,13 +32,14 @@ class ActiveExpiry {
   bool has_window_backlog();
 
  private:
+  void retry_after_others(WaitingCommand& waiting);
   bool has_undeleted_keys(uint64_t expired_by_ms);
   void reset_clock_to_wall_time();
 
   ReplicaState& replica_;
   CommandRunner& runner_;
   ProposalBatcher& batches_;
-  const CommandQueues& queues_;
+  CommandQueues& queues_;
   RowFetcher& fetcher_;
 };
 

@@ -233,7 +233,7 @@ void BackgroundCommands::read_without_holding_keys(WaitingCommand& waiting) {
     if (const auto& error = command->pinned().error()) command->reply() = read_error_reply(*error);
     host.metrics().lookups.add(command->lookups());
     for (Notice& notice : command->take_notices()) {
-      if (notice.kind == Notice::Kind::kScriptCalls) host.send_notices({}, target.node, {std::move(notice)});
+      if (notice.kind == Notice::Kind::kScriptCalls) host.send_notices({}, target, {std::move(notice)});
     }
     host.replies().deliver(target, command->reply());
     host.loop().run_command_in_background([command] { std::string().swap(command->reply()); }, [] {});

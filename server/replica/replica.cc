@@ -92,6 +92,11 @@ void Replica::end_turn(bool gather) {
   applier_.end_turn();
 }
 
+bool leads_alone(const Replica& replica) {
+  const consensus::Configuration& members = replica.core().configuration();
+  return members.voters.size() == 1 && !members.joint() && replica.leads();
+}
+
 bool Replica::has_unproposed() const { return leadership_ && leadership_->batches().has_open(); }
 
 bool Replica::expire_due(size_t keys_max) {

@@ -159,4 +159,6 @@ inline std::optional<Term> witnessed_term(const Replica& replica) {
   return is_trusted ? std::optional(replica.core().term()) : std::nullopt;
 }
 
+bool leads_alone(const Replica& replica);  // It leads its range, and is the only voter.
+
 }  // namespace cairn::server

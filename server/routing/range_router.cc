@@ -374,6 +374,8 @@ bool RangeRouter::awaited(const ReplyAddress& address) const {
 }
 
 void RangeRouter::deliver(const ReplyTarget& target, std::string_view reply) {
+  if (!hub_.listeners.held_replies.empty() && hub_.listeners.held_replies.try_keep(target, reply)) [[unlikely]]
+    return;
   switch (target.kind) {
     case ReplyTarget::Kind::kSession:
       if (reply.starts_with('-')) record_indeterminate_metrics(reply, counters_.indeterminate);

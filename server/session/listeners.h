@@ -12,6 +12,7 @@
 #include "server/commands/command.h"
 #include "server/commands/messages/message_loss.h"
 #include "server/session/client_tracking.h"
+#include "server/session/shared/held_replies.h"
 #include "server/session/shared/subscriptions.h"
 #include "sharding/slot.h"
 
@@ -65,6 +66,7 @@ class Listeners {
   void end_subscriptions_of_lost_slots(const Slots& owned_slots);
 
   ClientTracking tracking;
+  HeldReplies held_replies;
 
  private:
   struct Posted {

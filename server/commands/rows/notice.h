@@ -80,6 +80,8 @@ struct Notice {
   uint64_t number = 0;
   uint16_t slot = kNoSlot;  // For a keyspace notification, the slot of its key.
 
+  // Whether a script or a transaction has published this, and it has not left its node yet.
+  bool is_published_by_script() const { return kind <= Kind::kShardMessage && sender == 0 && slot == kNoSlot; }
   size_t bytes() const { return sizeof(Notice) + name.size() + data.size(); }
 
   void encode(std::string& out) const {

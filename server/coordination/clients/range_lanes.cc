@@ -26,10 +26,8 @@ Lane RangeLanes::lane_of(KeyPlace place, std::string_view key) const {
     const std::optional<RangeId> range = ranges_.map().locate(place, key);
     return range ? Lane{Lane::Kind::kRange, *range} : Lane();
   }
-  const consensus::Configuration& members = replica->core().configuration();
-  const bool is_local = members.voters.size() == 1 && !members.joint() && replica->leads();
   const bool has_all_keys = !is_ordered(place.keyspace) && replica->shape().has_all_slots();
-  return {Lane::Kind::kRange, replica->range(), is_local, has_all_keys};
+  return {Lane::Kind::kRange, replica->range(), leads_alone(*replica), has_all_keys};
 }
 
 bool RangeLanes::tracks_key_uses(KeyspaceId keyspace) const {
@@ -43,6 +41,10 @@ bool RangeLanes::try_change_local_range(uint64_t session, RangeId range, bool ha
   if (has_waiting_command(session, range)) return false;
   if (!has_written || CAIRN_PLANTED("local-ranges-tear-pipeline")) return true;
   if (counters_.replica.pending_bytes > kAtomicBytesMax) return false;
+  // Ranges that commit together send their messages in any order.
+  if (Replica* replica = ranges_.find(range); replica != nullptr && replica->leadership() != nullptr &&
+                                              replica->leadership()->batches().holds_message_of(session))
+    return false;
   ranges_.log().begin_atomic_records();
   return true;
 }

@@ -51,8 +51,8 @@ class ClusterPubSub final : DataPlanePart, public Peers {
   void await_applied_on_peers(LogIndex index, Duration limit, std::function<void(PeerAnswers)> done);
 
   // Sends the published messages and key changes of a range that is led here to the clients that listen for them.
-  // `client_node` is where the command came from, or 0 for this node. It calls no replica.
-  void distribute_notices(RangeId range, NodeId client_node, Notices notices);
+  // `origin` awaits the reply of their command. It calls no replica.
+  void distribute_notices(RangeId range, const ReplyAddress& origin, Notices notices);
   bool is_any_peer_congested() const;  // Whether some node takes messages more slowly than they come.
   // Whether messages would be lost, or taken for lost, if the process ended now.
   bool owes_messages() const { return homeward_bytes_ > 0 || !ending_.empty(); }
@@ -100,7 +100,8 @@ class ClusterPubSub final : DataPlanePart, public Peers {
   struct Homeward {
     std::string pending;
     std::string under_way;  // The batch stays here until it is answered, because a refused one is sent again.
-    uint64_t first_pending = 0, first_under_way = 0;  // The numbers of the first messages in those two.
+    uint64_t first_pending = 0, first_under_way = 0;               // The numbers of the first messages in those two.
+    std::vector<ReplyAddress> held_by_pending, held_by_under_way;  // Their holds in Listeners::held_replies.
     Instant retry_at = 0, failing_since = kNever;
     bool has_dropped = false;  // A loss is still to be announced.
   };
@@ -122,7 +123,7 @@ class ClusterPubSub final : DataPlanePart, public Peers {
   void record_peer_answer_or_timeout(uint64_t number, NodeId by, std::string answer = {});
 
   // cluster_pub_sub_delivery.cc
-  void route_published_message(RangeId range, Notice message);
+  void route_published_message(RangeId range, const ReplyAddress& origin, Notice message);
   void on_homeward_reply(Homeward& way, std::string_view reply);
   void send_key_invalidations(NodeId client_node, Notices notices);
   void queue_notice_before_reply(NodeId node, const Notice& notice);

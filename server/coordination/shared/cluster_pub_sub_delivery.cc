@@ -13,6 +13,7 @@
 #include "server/commands/transaction.h"
 #include "server/coordination/shared/cluster_pub_sub.h"
 #include "server/ranges/ranges.h"
+#include "server/replica/replica.h"
 #include "server/session/hub.h"
 
 namespace cairn::server {
@@ -53,13 +54,13 @@ void ClusterPubSub::assign_sender_and_sequence(Notice& message, uint64_t session
   message.number = ++last_number_;
 }
 
-void ClusterPubSub::distribute_notices(RangeId range, NodeId client_node, Notices notices) {
-  if (client_node.value == 0) client_node = self();
+void ClusterPubSub::distribute_notices(RangeId range, const ReplyAddress& origin, Notices notices) {
+  const NodeId client_node = origin.node.value != 0 ? origin.node : self();
   Notices changes;
   for (Notice& notice : notices) {
     switch (notice.kind) {
       case Notice::Kind::kMessage:
-      case Notice::Kind::kShardMessage: route_published_message(range, std::move(notice)); break;
+      case Notice::Kind::kShardMessage: route_published_message(range, origin, std::move(notice)); break;
       case Notice::Kind::kCommand:
         if (audience_->count_subscribers(Topic::kCommands, {}, client_node) == 0) break;
         client_node == self() ? deliver_to_local_clients(std::move(notice)) : queue_notice(client_node, notice);
@@ -86,16 +87,24 @@ void ClusterPubSub::distribute_notices(RangeId range, NodeId client_node, Notice
   if (!changes.empty()) send_key_invalidations(client_node, std::move(changes));
 }
 
-void ClusterPubSub::route_published_message(RangeId range, Notice message) {
+void ClusterPubSub::route_published_message(RangeId range, const ReplyAddress& origin, Notice message) {
   const RangeId home = ranges_.map().locate({{}, message_ordering_slot(message)}).value_or(range);
   // True: the message was already routed to this range, which had its home slot then.
   const bool was_sent_here = message.sender != 0;
-  if (home != range && !was_sent_here) {
+  // Nobody else can order the messages of a range that this node leads alone. Those on their way there come first.
+  const auto can_order_here = [&] {
+    const Replica* replica = ranges_.find(home);
+    return replica != nullptr && leads_alone(*replica) && !homeward_.contains(message_ordering_slot(message));
+  };
+  if (home != range && !was_sent_here && !can_order_here()) {
     Homeward& way = homeward_[message_ordering_slot(message)];
     if (homeward_bytes_ + message.bytes() > kHomewardBytesMax) {
       way.has_dropped = true;
       return counters_.messages_dropped.add_owned();
     }
+    // While the channel's range fails, its subscribers are closed anyway, and writers shall not wait for it.
+    if (message.is_published_by_script() && way.failing_since == kNever)
+      hub_.listeners.held_replies.add_hold(way.held_by_pending.emplace_back(origin));
     assign_sender_and_sequence(message, 0);
     if (way.pending.empty()) way.first_pending = message.number;
     homeward_bytes_ -= way.pending.size();
@@ -133,6 +142,7 @@ void ClusterPubSub::forward_messages_for_ordering() {
     if (!home) continue;
     way.under_way = std::exchange(way.pending, {});
     way.first_under_way = way.first_pending;
+    way.held_by_under_way = std::exchange(way.held_by_pending, {});
     const std::array<std::string_view, 2> argv{kPublishCommand.name, way.under_way};
     range_router_.ask({&kPublishCommand, argv, {{}, slot}, 2, {}}, *home,
                       [this, &sent = way](std::string_view reply) { on_homeward_reply(sent, reply); });
@@ -142,6 +152,17 @@ void ClusterPubSub::forward_messages_for_ordering() {
 // Sending a batch again is safe, because the nodes of the subscribers drop the messages that they already have.
 void ClusterPubSub::on_homeward_reply(Homeward& way, std::string_view reply) {
   const std::string messages = std::exchange(way.under_way, {});
+  std::vector<ReplyAddress> held = std::exchange(way.held_by_under_way, {});
+  if (reply.starts_with('-')) held.append_range(std::exchange(way.held_by_pending, {}));
+  // A reply may start further commands, whose messages would change `homeward_` under the caller.
+  if (!held.empty()) {
+    loop_.run_later([this, held = std::move(held)] {
+      for (const ReplyAddress& address : held) {
+        if (const auto free = hub_.listeners.held_replies.end_hold(address))
+          range_router_.deliver(free->first, free->second);
+      }
+    });
+  }
   if (reply.starts_with('-')) {
     way.failing_since = std::min(way.failing_since, loop_.now());
     if (loop_.now() < way.failing_since + kHomewardPatience) {

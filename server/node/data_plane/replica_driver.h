@@ -57,8 +57,8 @@ class ReplicaDriver final : DataPlanePart, public ReplicaHost {
   std::shared_ptr<const SubscriberCounts> audience() const override {
     return coordination_.pub_sub().shared_audience();
   }
-  void send_notices(RangeId range, NodeId client_node, Notices notices) override {
-    coordination_.pub_sub().distribute_notices(range, client_node, std::move(notices));
+  void send_notices(RangeId range, const ReplyAddress& origin, Notices notices) override {
+    coordination_.pub_sub().distribute_notices(range, origin, std::move(notices));
   }
   bool takes_messages() const override { return !coordination_.pub_sub().is_any_peer_congested(); }
   void send_consensus_message(NodeId to, RangeId range, ReplicaId from, ReplicaId to_replica,

@@ -164,7 +164,7 @@ ReplyDelivery ProposalBatcher::settle_read(const CommandCall& call, RespWriter& 
   if (earlier != reads_wait_for_.end()) seen_batch = std::max(seen_batch, earlier->second);
   if (!notices.empty()) {  // Notices are sent under the same conditions as the reply.
     seen_batch = std::max(seen_batch, messages_wait_for_);
-    const HeldNotices& held = append_notices_to_outbox({seen_batch, round, call.target.node, std::move(notices)});
+    const HeldNotices& held = append_notices_to_outbox({seen_batch, round, call.target, std::move(notices)});
     seen_batch = held.batch;
     round = held.round > gate_.done_round() ? held.round : 0;
     send_committed_notices();
@@ -239,7 +239,7 @@ void ProposalBatcher::announce(const CommandCall& call, std::string_view operati
   if (replica_.audience->any(Topic::kChanges) && replica_.range.value != 0 && !is_key_move_write(*call.spec))
     add_cache_invalidations(operations, replica_.convergent(), writer_session_id(call), notices);
   if (!notices.empty())
-    append_notices_to_outbox({evaluator_.pending().batch_number(), 0, call.target.node, std::move(notices)});
+    append_notices_to_outbox({evaluator_.pending().batch_number(), 0, call.target, std::move(notices)});
 }
 
 // Sends a script's command statistics at once if there are no other notices. They reveal no data, and in the outbox
@@ -247,7 +247,7 @@ void ProposalBatcher::announce(const CommandCall& call, std::string_view operati
 void ProposalBatcher::send_notices_if_only_stats(const CommandCall& call, Notices& notices) {
   const auto are_counts = [](const Notice& notice) { return notice.kind == Notice::Kind::kScriptCalls; };
   if (std::ranges::all_of(notices, are_counts))
-    replica_.host.send_notices(replica_.range, call.target.node, std::exchange(notices, {}));
+    replica_.host.send_notices(replica_.range, call.target, std::exchange(notices, {}));
 }
 
 const ProposalBatcher::HeldNotices& ProposalBatcher::append_notices_to_outbox(HeldNotices held) {
@@ -255,12 +255,15 @@ const ProposalBatcher::HeldNotices& ProposalBatcher::append_notices_to_outbox(He
     held.batch = std::max(held.batch, outbox_.back().batch);
     held.round = std::max(held.round, outbox_.back().round);
   }
+  if (held.has_local_message()) publishing_sessions_.insert(held.origin.id);
   return outbox_.emplace_back(std::move(held));
 }
 
 void ProposalBatcher::send_committed_notices() {
   while (!outbox_.empty() && outbox_.front().batch <= done_ && outbox_.front().round <= gate_.done_round()) {
-    replica_.host.send_notices(replica_.range, outbox_.front().node, std::move(outbox_.front().notices));
+    HeldNotices& held = outbox_.front();
+    if (held.has_local_message()) publishing_sessions_.erase(publishing_sessions_.find(held.origin.id));
+    replica_.host.send_notices(replica_.range, held.origin, std::move(held.notices));
     outbox_.pop_front();
   }
 }

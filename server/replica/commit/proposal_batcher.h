@@ -5,6 +5,7 @@
 
 #include <boost/unordered/unordered_flat_map.hpp>
 #include <map>
+#include <set>
 
 #include "server/replica/commit/feed_queue.h"
 #include "server/replica/commit/replica_state.h"
@@ -52,6 +53,8 @@ class ProposalBatcher {
 
   FeedQueue& feed() { return feed_; }
   const FeedQueue& feed() const { return feed_; }
+  // Whether a script or transaction of this node's session has published a message that still awaits its commit.
+  bool holds_message_of(uint64_t session) const { return publishing_sessions_.contains(session); }
   bool has_open() const { return !evaluator_.pending().batch.empty(); }
   size_t open_bytes() const {
     return evaluator_.pending().batch.bytes().size() + replica_.receipts.open_bytes() +
@@ -107,8 +110,13 @@ class ProposalBatcher {
   struct HeldNotices {
     // The batch that must commit, and the check of leadership that must succeed, before the notices are sent. 0: none.
     uint64_t batch = 0, round = 0;
-    NodeId node;  // The node of the client that sent the command. 0: this node.
+    ReplyAddress origin;
     Notices notices;
+
+    bool has_local_message() const {
+      return origin.kind == ReplyAddress::Kind::kSession &&
+             std::ranges::any_of(notices, &Notice::is_published_by_script);
+    }
   };
 
   bool is_first(const LazyQueue<Proposed>& batches, LogIndex index) const {
@@ -148,6 +156,7 @@ class ProposalBatcher {
   // For each node, the newest read round that a command of its clients waits for. 0 stands for this node.
   boost::unordered_flat_map<uint64_t, uint64_t> client_rounds_;
   LazyQueue<HeldNotices> outbox_;
+  std::multiset<uint64_t> publishing_sessions_;  // One for each entry of `outbox_` with has_local_message().
   // For each connection (node, session) with a command in the ReplyGate that could see other rows if it ran again, the
   // batch that the latest such command waits for. Later reads of the connection wait for that batch too.
   boost::unordered_flat_map<std::pair<uint64_t, uint64_t>, uint64_t> reads_wait_for_;

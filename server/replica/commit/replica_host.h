@@ -133,9 +133,9 @@ class ReplicaHost {
   // Asks for one call of LogDriver::acknowledge_durable_writes(), when more of the log is durable.
   virtual void await_log(Replica& replica) = 0;
   virtual std::shared_ptr<const SubscriberCounts> audience() const = 0;
-  // Sends messages and invalidations to their listeners, in the order of the calls. `client_node` has the connection
-  // that caused them, and 0 is this node. The host calls no replica inside this call.
-  virtual void send_notices(RangeId range, NodeId client_node, Notices notices) = 0;
+  // Sends messages and invalidations to their listeners, in the order of the calls. `origin` awaits the reply of the
+  // command that caused them. The host calls no replica inside this call.
+  virtual void send_notices(RangeId range, const ReplyAddress& origin, Notices notices) = 0;
   virtual bool takes_messages() const = 0;  // False: listeners lag, so PUBLISH is refused.
   virtual void send_consensus_message(NodeId to, RangeId range, ReplicaId from, ReplicaId to_replica,
                                       const consensus::Message& message) = 0;

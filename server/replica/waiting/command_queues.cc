@@ -1,6 +1,7 @@
 #include "server/replica/waiting/command_queues.h"
 
 #include <algorithm>
+#include <ranges>
 #include <set>
 #include <utility>
 
@@ -43,6 +44,28 @@ const WaitingCommand* CommandQueues::find_preceding_command(const WaitingCommand
       return &at->second;
   }
   return nullptr;
+}
+
+void CommandQueues::move_behind_other_connections(WaitingCommand& waiting) {
+  const ReplyTarget& first = waiting.command.target();
+  if (first.session() == 0) return;
+  std::vector<uint64_t> own, unblocked;
+  for (const auto& [id, one] : std::ranges::subrange(commands_.find(waiting.id), commands_.end())) {
+    if (one.command.target().node != first.node || one.command.target().session() != first.session()) continue;
+    const bool has_begun = &one != &waiting && (one.waits_for != WaitsFor::kNothing || one.proposed);
+    if (has_begun || is_internal(one.command.spec()->name) || !one.partners.empty()) return;
+    own.push_back(id);
+  }
+  for (const uint64_t id : own) keys_.remove_and_collect_unblocked(id, unblocked);
+  ready_.insert(ready_.end(), unblocked.begin(), unblocked.end());
+  std::vector<std::string_view> argv;
+  for (const uint64_t id : own) {
+    auto moved = commands_.extract(id);
+    moved.key() = moved.mapped().id = next_id_++;
+    moved.mapped().data_epoch = 0;
+    keys_.add(moved.key(), moved.mapped().command.call(argv));
+    commands_.insert(std::move(moved));
+  }
 }
 
 void CommandQueues::wait_behind(WaitingCommand& waiting, const WaitingCommand& earlier) {

@@ -102,6 +102,9 @@ class CommandQueues {
   // commands of that one count. Null: there is none.
   const WaitingCommand* find_preceding_command(const WaitingCommand* waiting,
                                                const ReplyAddress* connection = nullptr) const;
+  // Puts a command that has done nothing yet, and the later ones of its connection, behind all others, with new ids.
+  // They keep their places if one of them has begun, or has keys that it does not name.
+  void move_behind_other_connections(WaitingCommand& waiting);
   // Makes the command ready only when an earlier one has left.
   void wait_behind(WaitingCommand& waiting, const WaitingCommand& earlier);
   WaitingCommand* find(uint64_t id);  // Null: the command has left.

@@ -41,7 +41,8 @@ bool is_same_lane(const Lane& one, const Lane& other) {
   if (place.needs_all_keys && !sink_.has_sole_range(place.keyspace)) return {};
   if (is_unordered(client_) || way.consistency >= Consistency::kOne || CAIRN_PLANTED("pipeline-ignores-ranges"))
     return {Lane::Kind::kKeys};
-  if (way.follows_map || client_.read_only) return {Lane::Kind::kSlots};
+  // A connection that is only guessed to be a cluster client's may be a plain one of the same library.
+  if (client_.cluster_port || client_.cluster_client || client_.read_only) return {Lane::Kind::kSlots};
   if (place.slot == kAcrossRanges) return {};
   const Lane lane = lanes_.lane_of(place, key);
   return way.is_part && lane.kind == Lane::Kind::kRange ? Lane() : lane;
@@ -50,7 +51,7 @@ bool is_same_lane(const Lane& one, const Lane& other) {
 Lane PipelineOrder::lane_of(const OwnedCommand& command) const {
   const ReplyTarget& target = command.target();
   const bool is_part = replies_.command_of(target.sequence) != target.sequence;
-  return lane_of({command.place(), target.consistency, target.follows_map, is_part}, command.key());
+  return lane_of({command.place(), target.consistency, is_part}, command.key());
 }
 
 [[gnu::always_inline]] inline const Lane& PipelineOrder::current_lane() {

@@ -44,7 +44,7 @@ class PipelineOrder {
   void note_command_bytes(size_t bytes) { has_more_input_ = input_.size() > bytes; }
   // Returns true if the caller is to execute the command now. Otherwise the caller passes it to enqueue().
   bool try_start(const CommandSpec& spec, Argv argv, KeyPlace place, const ReplySlot& where) {
-    const Way way{place, where.consistency, where.follows_map, replies_.command_of(where.sequence) != where.sequence};
+    const Way way{place, where.consistency, replies_.command_of(where.sequence) != where.sequence};
     // Most commands have nothing under way before them. Their lane is looked up only if another one follows in time.
     if (queue_.empty() && where.sequence == replies_.oldest() && (stays_in_lane_ || !has_more_input_) &&
         !is_ordered(place.keyspace)) {
@@ -89,7 +89,7 @@ class PipelineOrder {
   struct Way {
     KeyPlace place;
     Consistency consistency = Consistency::kDefault;
-    bool follows_map = false, is_part = false;
+    bool is_part = false;
   };
 
   bool try_start_in_lane(const CommandSpec& spec, const Way& way, std::string_view key, uint64_t sequence);

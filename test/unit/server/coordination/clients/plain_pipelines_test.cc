@@ -39,6 +39,46 @@ struct SpreadKeys : test::TestCluster {
   }
 };
 
+TEST_CASE("the messages of a connection keep their order, also if scripts and transactions publish them") {
+  SpreadKeys cluster(GENERATE(1U, 3U));
+  const size_t depth = GENERATE(1U, 2U, 24U);
+  Session &publisher = cluster.client(*cluster.nodes.front()), &subscriber = cluster.client(*cluster.nodes.back());
+  cluster.ask(subscriber, {"SUBSCRIBE", "news"});
+  SpreadKeys::Words wanted;
+  SpreadKeys::Commands pipeline;
+  for (size_t number = 0; number < 48; ++number) {
+    const std::string text = std::to_string(number), key(1, static_cast<char>('a' + (number * 3 % 4)));
+    if (number % 5 == 2) {
+      pipeline.push_back({"PUBLISH", "news", text});
+    } else if (number % 5 == 4) {
+      pipeline.append_range(
+          SpreadKeys::Commands{{"MULTI"}, {"MSET", "a", "1", key, "1"}, {"PUBLISH", "news", text}, {"EXEC"}});
+    } else {
+      pipeline.push_back(
+          {"EVAL", "redis.call('SET', KEYS[1], 1) redis.call('PUBLISH', 'news', ARGV[1])", "1", key, text});
+    }
+    wanted.push_back(test::request({"message", "news", text}));
+    if ((number + 1) % depth == 0) cluster.ask_all(publisher, std::exchange(pipeline, {}));
+  }
+  CHECK(cluster.replies(subscriber, wanted.size()) == wanted);
+}
+
+TEST_CASE("a read of a live field passes a write that waits for the deletion of expired fields") {
+  SpreadKeys cluster;
+  Session &writer = cluster.client(cluster.leader_of("a")), &reader = cluster.client(cluster.leader_of("a"));
+  SpreadKeys::Words fill{"HSETEX", "a", "PX", "2000", "FIELDS", "1000"};
+  fill.resize(fill.size() + 2000, "1");
+  for (size_t round = 0; round < 20; ++round) {
+    for (size_t field = 0; field < 1000; ++field) fill[6 + (2 * field)] = std::to_string((1000 * round) + field);
+    REQUIRE(cluster.ask(writer, fill) == ":1\r\n");
+  }
+  REQUIRE(cluster.ask(writer, {"HSET", "a", "live", "x"}) == ":1\r\n");
+  for (const test::HarnessNode* node : cluster.nodes) cluster.clock_of(*node).ahead_ms += 3000;
+  SpreadKeys::send(writer, {{"HSET", "a", "live", "y"}, {"HLEN", "a"}});
+  CHECK(cluster.ask(reader, {"HGET", "a", "live"}) == "$1\r\nx\r\n");
+  CHECK(cluster.replies(writer, 2) == SpreadKeys::Words{":0\r\n", ":1\r\n"});
+}
+
 TEST_CASE("a command that waits holds up the later commands of its connection, in any range",
           "[local-ranges-pass-waiting-command]") {
   SpreadKeys cluster(GENERATE(1U, 3U));
