@@ -90,7 +90,10 @@ struct KeyspaceChoices {
     });
   }
   bool has_moved_prefixes() const { return !rules.empty() || !former_prefixes.empty(); }
-  KeyspaceId keyspace_of(const Selection& selected, std::string_view key) const {
+  [[gnu::always_inline]] KeyspaceId keyspace_of(const Selection& selected, std::string_view key) const {
+    return has_moved_prefixes() ? keyspace_by_rules(selected, key) : selected.keyspace;
+  }
+  KeyspaceId keyspace_by_rules(const Selection& selected, std::string_view key) const {
     // A command that the rules had sent to this keyspace finds its keys where database 0 has them now.
     KeyspaceId keyspace = has_given_up(selected.keyspace, key) ? KeyspaceId() : selected.keyspace;
     for (const Rule& rule : rules) {
