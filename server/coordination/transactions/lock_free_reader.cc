@@ -17,6 +17,8 @@ namespace {
 constexpr uint32_t kUnlockedAttemptsMax = 3;
 // If a node takes longer to answer, the read takes locks, which know how to wait for a leader and for closed clients.
 constexpr Duration kUnlockedStepTimeout = kSecond;
+constexpr size_t kSharedCommandsMax = 256;
+constexpr Duration kSharingPause = kSecond;
 
 // Whether the commands ask for their keys in the same way, so that one request can stand for both.
 bool has_same_manner(const OwnedCommand& one, const OwnedCommand& other) {
@@ -28,6 +30,7 @@ bool has_same_manner(const OwnedCommand& one, const OwnedCommand& other) {
 struct LockFreeReader::Read {
   TransactionBatch batch;
   Done done;
+  uint32_t attempts_max = 0;
   Instant began = 0, step_began = 0;
   uint32_t attempts = 0;
   ReadPlan plan = {};
@@ -71,9 +74,53 @@ void LockFreeReader::serve(const CommandCall& call) {
       ->start([this, target = call.target](const ReadKeysAnswer& answer) { router_.deliver(target, answer.encode()); });
 }
 
+// A short run has about one key in each range, so its messages would cost more than its keys. The runs of one iteration
+// of the event loop therefore share a read.
 void LockFreeReader::read(TransactionBatch batch, Done done) {
+  if (!batch.is_run || batch.members.size() >= kSharedCommandsMax || loop_.now() < share_again_at_)
+    return start_read(std::move(batch), kUnlockedAttemptsMax, std::move(done));
+  if (gathered_.empty()) loop_.run_later([this] { read_gathered_runs(); });
+  const size_t commands = batch.members.size();
+  gathered_.emplace_back(std::move(batch), std::move(done), commands);
+}
+
+void LockFreeReader::read_gathered_runs() {
+  std::vector<Run> gathered = std::exchange(gathered_, {});
+  for (auto first = gathered.begin(); first != gathered.end();) {
+    size_t commands = 0;
+    const auto end = std::ranges::find_if(first, gathered.end(), [&](const Run& run) {
+      commands += run.commands;
+      return commands > kSharedCommandsMax || run.batch.keyspace() != first->batch.keyspace() ||
+             !has_same_manner(run.batch.first(), first->batch.first());
+    });
+    read_together({std::make_move_iterator(std::exchange(first, end)), std::make_move_iterator(end)});
+  }
+}
+
+// If one run needs locks or meets a changed key, all of them have waited in vain. So runs then stay alone for a while.
+void LockFreeReader::read_together(std::vector<Run> runs) {
+  if (runs.size() == 1)
+    return start_read(std::move(runs.front().batch), kUnlockedAttemptsMax, std::move(runs.front().done));
+  TransactionBatch all{.members = {}, .began = loop_.now()};
+  all.members.reserve(kSharedCommandsMax);
+  for (Run& run : runs) std::ranges::move(run.batch.members, std::back_inserter(all.members));
+  start_read(std::move(all), 1,
+             [this, shared = std::make_shared<std::vector<Run>>(std::move(runs))](
+                 TransactionBatch read, std::span<const std::string> replies) {
+               if (replies.empty()) share_again_at_ = loop_.now() + kSharingPause;
+               size_t at = 0;
+               for (Run& run : *shared) {
+                 std::ranges::move(std::span(read.members).subspan(at, run.commands), run.batch.members.begin());
+                 replies.empty() ? start_read(std::move(run.batch), kUnlockedAttemptsMax, std::move(run.done))
+                                 : run.done(std::move(run.batch), replies.subspan(at, run.commands));
+                 at += run.commands;
+               }
+             });
+}
+
+void LockFreeReader::start_read(TransactionBatch batch, uint32_t attempts_max, Done done) {
   const uint64_t number = ++last_number_;
-  reads_.emplace(number, std::make_shared<Read>(std::move(batch), std::move(done), loop_.now()));
+  reads_.emplace(number, std::make_shared<Read>(std::move(batch), std::move(done), attempts_max, loop_.now()));
   start_attempt(number);
 }
 
@@ -122,7 +169,7 @@ bool LockFreeReader::make_plan(Read& read) {
 
 void LockFreeReader::start_attempt(uint64_t number) {
   Read& read = *reads_.at(number);
-  if (++read.attempts > kUnlockedAttemptsMax || !make_plan(read)) return finish(number, {});
+  if (++read.attempts > read.attempts_max || !make_plan(read)) return finish(number, {});
   read.has_changed = false;
   read.value_bytes = 0;
   start_step(number, read.plan.parts().size() == 1 ? Step::kRead : Step::kReadAndMark);
@@ -224,6 +271,8 @@ void LockFreeReader::tick() {
 }
 
 void LockFreeReader::fail_all_for_shutdown() {
+  for (Run& run : std::exchange(gathered_, {}))
+    run.done(std::move(run.batch), std::vector(run.commands, std::string(kShuttingDown)));
   while (!reads_.empty()) {
     const auto& [number, read] = *reads_.begin();
     finish(number, std::vector(read->batch.members.size(), std::string(kShuttingDown)));

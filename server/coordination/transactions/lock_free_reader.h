@@ -40,10 +40,18 @@ class LockFreeReader : DataPlanePart {
  private:
   using Step = ReadKeysRequest::Step;
   struct Read;
+  struct Run {
+    TransactionBatch batch;
+    Done done;
+    size_t commands = 0;
+  };
 
   KeyspaceId keyspace_of(KeyspaceId of_command, std::string_view key) const;
   std::optional<RangeId> range_of(KeyspaceId keyspace, std::string_view key) const;
   bool leads_range_of(KeyspaceId keyspace, std::string_view key) const;
+  void read_gathered_runs();
+  void read_together(std::vector<Run> runs);
+  void start_read(TransactionBatch batch, uint32_t attempts_max, Done done);
   bool make_plan(Read& read);
   void start_attempt(uint64_t number);
   void start_step(uint64_t number, Step step);
@@ -61,6 +69,8 @@ class LockFreeReader : DataPlanePart {
   // Only make_plan() uses these two. They are members so that they keep their memory.
   std::vector<std::string_view> argv_;
   std::vector<std::pair<RangeId, NodeId>> leaders_;
+  std::vector<Run> gathered_;  // These runs wait for the end of this iteration of the event loop.
+  Instant share_again_at_ = 0;
 };
 
 }  // namespace cairn::server
