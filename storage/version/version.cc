@@ -18,8 +18,19 @@ namespace {
 constexpr size_t kReadersMax = 64;             // that read ahead, of one source
 constexpr uint32_t kAheadBytesMax = 2U << 20;  // All readers of one source together read so far ahead.
 
+// Returns a key behind `largest`. Like that of a deleted prefix, a span may end later than its rows, so a key of
+// megabytes need not be copied. But it must end before `next`, the first key of the run's next table, if there is one.
+std::string end_of_span(std::string_view largest, const SharedKey* next) {
+  constexpr size_t kLongKeyBytes = 64U << 10U, kKeptBytes = 1024;
+  if (largest.size() > kLongKeyBytes) {
+    std::string end = behind_prefix(largest.substr(0, kKeptBytes));
+    if (!end.empty() && (next == nullptr || *next >= end)) return end;
+  }
+  return std::string(largest) + '\0';
+}
+
 // What the manifest does not say about a table.
-void complete(SstableInfo& info, const Sstable& table) {
+void complete(SstableInfo& info, const Sstable& table, const SharedKey* next) {
   const SstableInfo& whole = table.info();
   info.trimmed = info.smallest > whole.smallest;
   const uint64_t data = table.data_bytes();
@@ -34,7 +45,7 @@ void complete(SstableInfo& info, const Sstable& table) {
   const uint64_t rows_dead = table.properties().point_tombstones + whole.expiring;
   info.dead_from_ms = rows_dead == whole.entries ? whole.max_expiry_ms : ~0ull;
   info.span_begin = info.smallest;
-  info.span_end = std::string(info.largest) + '\0';
+  info.span_end = end_of_span(info.largest, next);
   if (const auto deleted = table.prefixes().extremes(info.own_begin(), info.end)) {
     if (deleted->first < info.span_begin) info.span_begin = deleted->first;
     const std::string end = behind_prefix(deleted->second);
@@ -90,14 +101,16 @@ std::shared_ptr<const Version> make_version(Tables tables, const RowFamilies& fa
     return std::tie(a.first.smallest, a.first.id) < std::tie(b.first.smallest, b.first.id);
   });
   auto version = std::make_shared<Version>();
-  for (auto& [info, table] : tables) {
+  for (size_t at = 0; at < tables.size(); ++at) {
+    auto& [info, table] = tables[at];
+    const bool has_next = at + 1 < tables.size() && tables[at + 1].first.run == info.run;
     if (version->runs.empty() || version->runs.back().number != info.run)
       version->runs.emplace_back().number = info.run;
     Run& run = version->runs.back();
     CAIRN_ASSERT_MSG(run.infos.empty() || run.infos.back().largest < info.smallest, "tables of one run overlap");
     run.max_sequence = std::max(run.max_sequence, info.max_sequence.value);
     run.max_time_ms = std::max(run.max_time_ms, info.max_time_ms);
-    complete(info, *table);
+    complete(info, *table, has_next ? &tables[at + 1].first.smallest : nullptr);
     version->own_bytes += own_bytes(info);
     run.filters.push_back(table->filter());
     run.memory.index_bytes += table->index_bytes();

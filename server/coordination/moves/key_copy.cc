@@ -160,7 +160,7 @@ void KeyCopy::write_reply(Part& part, uint64_t round, KeyMoveReply reply) {
     if (part.kind == KeyMoveRead::Kind::kChanges) {
       note_changes_copied(part, round, *shared);
     } else {
-      part.cursor = shared->cursor;
+      std::string(shared->cursor).swap(part.cursor);  // An assignment would keep the memory of a long name.
       part.is_copied = shared->is_at_end;
       // A page has at least one row, and each step holds a dozen copies of its name.
       has_long_names_ = has_long_names_ || part.cursor.size() > node_.options.key_move_page_bytes;
