@@ -107,12 +107,21 @@ void KeyChangeWaiters::expire_waiters_and_reservations(Instant now) {
   pass_turns_on([now](const Turn& turn) { return now >= turn.until; }, now);
 }
 
-// Ends all reservations of the key for clients of `node`, because that node queues their attempts behind the first.
+// Two woken clients may each need the key that is reserved for the other. So the attempt of a node that has clients
+// here ends all reservations of the key. Nothing tells it from the attempts of that node's other clients, which queue
+// behind it.
 bool KeyChangeWaiters::end_reservations(std::string_view key, NodeId node) {
-  const size_t before = reservations_.size();
-  for (auto [at, end] = reservations_.equal_range(key); at != end;)
-    at = Decoder(at->second.client).varint() == node.value ? reservations_.erase(at) : std::next(at);
-  return reservations_.size() != before;
+  const auto [first, end] = reservations_.equal_range(key);
+  if (first == end) return false;
+  std::string of_node;  // The ids of its clients begin with this.
+  put_varint(of_node, node.value);
+  const auto waiter = change_waiters_.lower_bound(of_node);
+  const auto is_of_node = [&](const auto& reservation) { return reservation.second.client.starts_with(of_node); };
+  if ((waiter == change_waiters_.end() || !waiter->first.starts_with(of_node)) &&
+      std::ranges::none_of(reservations_, is_of_node))
+    return false;
+  reservations_.erase(first, end);
+  return true;
 }
 
 void KeyChangeWaiters::wake(const std::string& client, bool reserved) {

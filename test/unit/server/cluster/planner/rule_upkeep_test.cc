@@ -174,7 +174,8 @@ TEST_CASE("the old number of a keyspace takes writes at once, and a node that la
   REQUIRE(cluster.ask(shop, {"SET", "page:1", "x"}) == "+OK\r\n");
   for (Session* session : {&writer, &deleter}) REQUIRE(cluster.ask(*session, {"SELECT", "1"}) == "+OK\r\n");
   cluster.cut_off(stale);
-  cluster.order(Request::Kind::kRenumberKeyspace, {.strategy = {}, .name = "pages"});
+  REQUIRE_THAT(cluster.submit({.kind = Request::Kind::kRenumberKeyspace, .text = cluster.pages.encode()}),
+               Catch::Contains("has its new number"));
   GENERATE(false, true) ? RuledCluster::send(deleter, {{"FLUSHDB"}}) : RuledCluster::send(deleter, {{"DEL", "page:1"}});
   cluster.h.cut.clear();
   CHECK(cluster.receive(deleter) != ":1\r\n");
@@ -195,11 +196,7 @@ TEST_CASE("a keyspace is renumbered only while all nodes answer, and a node that
     CHECK_THAT(cluster.submit(request), Catch::Contains("does not answer"));
   }
   SECTION("it is cut off just then") {
-    std::string reply;
-    cluster.nodes[0]->node->admin().submit_operator_request(request, false,
-                                                            [&](std::string said) { reply = std::move(said); });
-    cluster.wait([&] { return !reply.empty(); }, "the answer", 9 * kSecond);
-    CHECK_THAT(reply, Catch::Contains("node 3 has not confirmed"));
+    CHECK_THAT(cluster.submit(request), Catch::Contains("node 3 has not confirmed"));
   }
 }
 
@@ -210,8 +207,15 @@ TEST_CASE("a node that has missed the beginning of a move back counts no key twi
   for (int key = 0; key < 20; ++key) cluster.ask(session, {"SET", "page:" + std::to_string(key), "x"});
   cluster.cut_off(*cluster.nodes[2]);
   cluster.h.run_for(5 * kSecond);
-  cluster.begin_job(Request::Kind::kMovePrefixes, cluster.way_back);
-  cluster.wait([&] { return cluster.moves().running->stage >= KeyMove::Stage::kChecking; }, "the copy", 9 * kSecond);
+  const KeyMoveOrder job{false, cluster.way_back.encode()};
+  cluster.first_running().admin().submit_operator_request(
+      {.kind = Request::Kind::kMovePrefixes, .serial = 1, .text = job.encode()}, false,
+      [](const std::string& /*reply*/) {});
+  const auto is_copied = [&] {
+    const std::optional<KeyMove>& move = cluster.moves().running;
+    return move && move->stage >= KeyMove::Stage::kChecking;
+  };
+  cluster.wait(is_copied, "the copy", 9 * kSecond);
   RuledCluster::send(late, {{"DBSIZE"}});
   cluster.h.cut.clear();
   CHECK(cluster.receive(late) == ":20\r\n");

@@ -64,7 +64,7 @@ TEST_CASE("the messages of a connection keep their order, also if scripts and tr
 }
 
 TEST_CASE("a read of a live field passes a write that waits for the deletion of expired fields") {
-  SpreadKeys cluster;
+  SpreadKeys cluster(1);
   Session &writer = cluster.client(cluster.leader_of("a")), &reader = cluster.client(cluster.leader_of("a"));
   SpreadKeys::Words fill{"HSETEX", "a", "PX", "2000", "FIELDS", "1000"};
   fill.resize(fill.size() + 2000, "1");
@@ -73,7 +73,7 @@ TEST_CASE("a read of a live field passes a write that waits for the deletion of 
     REQUIRE(cluster.ask(writer, fill) == ":1\r\n");
   }
   REQUIRE(cluster.ask(writer, {"HSET", "a", "live", "x"}) == ":1\r\n");
-  for (const test::HarnessNode* node : cluster.nodes) cluster.clock_of(*node).ahead_ms += 3000;
+  cluster.h.machine.clock.advance(3 * kSecond);
   SpreadKeys::send(writer, {{"HSET", "a", "live", "y"}, {"HLEN", "a"}});
   CHECK(cluster.ask(reader, {"HGET", "a", "live"}) == "$1\r\nx\r\n");
   CHECK(cluster.replies(writer, 2) == SpreadKeys::Words{":0\r\n", ":1\r\n"});
