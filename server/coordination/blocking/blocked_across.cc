@@ -51,7 +51,7 @@ void BlockedAcross::on_attempt_reply(std::string_view reply, const KeyMoments* m
   under_way_ = false;
   const bool has_found_nothing =
       moments != nullptr && !reply.starts_with('-') && !reply.starts_with(verdict_text(Verdict::kReply));
-  has_found_nothing && !end_ ? reservations_.clear() : return_reservations();
+  if (!has_found_nothing || end_) return_reservations();
   if (reply.starts_with(verdict_text(Verdict::kReply))) return unblock_or_follow_keys(reply.substr(1), words_);
   if (!has_found_nothing) return unblock_or_follow_keys(reply, words_);
   if (end_) return finish_with_nil_or_error();
@@ -77,13 +77,15 @@ void BlockedAcross::await_key_changes(const KeyMoments& moments) {
     std::string client;
     ClientId{node_.identity.node, node_.identity.incarnation.value, call_.target.id}.encode(client);
     put_varint(client, range);  // This keeps the ids distinct if two of the ranges have merged since.
-    const auto report = [this, weak = weak_from_this(), attempt = attempts_, sender, client,
+    const auto report = [this, weak = weak_from_this(), attempt = attempts_, sender, client, range,
                          key = of_range.first](std::string_view reply) {
       const auto alive = weak.lock();
-      const bool is_used = alive && schedule_retry_on_key_change(attempt, reply);
+      // The attempt under way may be waiting for this key. A worker that was woken in its place could wait for it in
+      // turn.
+      const bool is_used = alive && (under_way_ || schedule_retry_on_key_change(attempt, reply));
       if (reply != kKeyReserved) return;
       const auto give_back = [=] { sender.send(kListenStep, key, {client, {}, {}, {}}); };
-      is_used ? reservations_.push_back(give_back) : give_back();
+      is_used ? void(reservations_[range] = give_back) : give_back();
     };
     sender.send(kListenStep, of_range.first, {client, place_in_line_, of_range.second, {}}, report);
   }
@@ -93,6 +95,7 @@ bool BlockedAcross::schedule_retry_on_key_change(uint64_t attempt, std::string_v
   if (end_ || has_left()) return false;
   if (attempt != attempts_ || changed_) return changed_;
   if (reply.starts_with('-')) {
+    return_reservations();
     unblock_or_follow_keys(reply, words_);
     return false;
   }
@@ -102,7 +105,7 @@ bool BlockedAcross::schedule_retry_on_key_change(uint64_t attempt, std::string_v
 
 // The command may have left an element in a key, for which no other client has been woken.
 void BlockedAcross::return_reservations() {
-  for (const std::function<void()>& give_back : std::exchange(reservations_, {})) give_back();
+  for (const auto& [range, give_back] : std::exchange(reservations_, {})) give_back();
 }
 
 }  // namespace cairn::server

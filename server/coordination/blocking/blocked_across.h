@@ -2,6 +2,7 @@
 #pragma once
 
 #include <functional>
+#include <map>
 
 #include "server/coordination/blocking/blocked_connections.h"
 #include "server/coordination/transactions/transaction_batch.h"
@@ -28,8 +29,8 @@ class BlockedAcross final : public BlockedCommand {
 
   TransactionCoordinator& transactions_;
   std::string place_in_line_;
-  // Each returns a reservation that a leader has made for the next attempt, or for the one under way.
-  std::vector<std::function<void()>> reservations_;
+  // For each range that has woken this command, what returns its reservation and passes the turn on.
+  std::map<uint64_t, std::function<void()>> reservations_;
   std::vector<std::string> words_, keys_;
   std::optional<Duration> recheck_interval_;
   bool takes_ = false;
