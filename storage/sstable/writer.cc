@@ -105,8 +105,14 @@ Result<BlockHandle> SstableWriter::write_sealed(std::string_view stored) {
   const uint64_t at = offset_ + buffer_.size();
   const auto kind = static_cast<Compression>(stored[stored.size() - kTrailerBytes]);
   if (kind == Compression::kZstd) features_ |= kFeatureZstd;
-  buffer_.append(stored);
-  CAIRN_TRY_VOID(drain(kWriteBytes));
+  if (stored.size() > 4 * kWriteBytes) {  // The buffer would keep such a size until the table is finished.
+    CAIRN_TRY_VOID(drain(1));
+    CAIRN_TRY_VOID(file_->write_at(offset_, stored));
+    offset_ += stored.size();
+  } else {
+    buffer_.append(stored);
+    CAIRN_TRY_VOID(drain(kWriteBytes));
+  }
   return BlockHandle{at, static_cast<uint32_t>(stored.size())};
 }
 
