@@ -245,7 +245,8 @@ bool CommandRouter::retry_unrouted_command(const CommandCall& waited, Instant de
     return true;
   }
   const std::optional<RangeId> range = range_router_.range_at(call);
-  if (!range) return false;
+  // An earlier read of the connection may still wait for the replica here, and would then show this command's write.
+  if (!range || range_router_.follower_reads().busy(call.target.id, *range)) return false;
   if (!consensus::is_convergent(call.place.keyspace) && start_blocking_command(call)) return true;
   // After a split, the call goes back to its session. In a forwarding queue it could be overtaken by later commands for
   // other ranges.
