@@ -120,7 +120,11 @@ size_t PipelineOrder::length_of_next_run() {
   const bool tracks_uses = lanes_.tracks_key_uses(first.place().keyspace);
   size_t length = 0, lanes = 0, weight = 0, bytes = 0;
   Lane last;
+  uint64_t next = first.target().sequence;
   for (const OwnedCommand& command : queue_) {
+    // Commands are taken back one by one. One that is missing here still waits elsewhere, and must not be passed.
+    while (next < command.target().sequence && !replies_.is_open(next)) ++next;
+    if (next++ != command.target().sequence) break;
     if (weight >= weight_max || bytes >= kRunBytesMax || !can_join_run(command) ||
         (tracks_uses && depends_on_key_uses(*command.spec())) ||
         failure_.refuses_sequence(command.target().sequence, *command.spec()))
