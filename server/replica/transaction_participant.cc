@@ -444,9 +444,8 @@ KeyNames TransactionParticipant::consume_key_reservations(const CommandCall& cal
   const TransactionStep step = TransactionStep::of(call.argv);
   KeyNames redeemed;
   if (!change_waiters_.any_reserved() || !RowRequest::decode(step.body).value_or(RowRequest()).watches) return redeemed;
-  const auto origin = Decoder(step.id).number<NodeIdTag>();
   for (const std::string_view key : step.keys) {
-    if (!change_waiters_.end_reservations(key, origin)) continue;
+    if (!change_waiters_.end_reservations(key)) continue;
     if (!queues_.has_started_command_on_key(key)) redeemed.emplace(key);
     released_ = true;
     replica_.touch();

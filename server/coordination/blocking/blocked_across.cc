@@ -43,7 +43,7 @@ void BlockedAcross::start_next_attempt() {
        .is_wanted = [this] { return attempts_ == 1 || end_ != Unblock::kClosed; },
        .only_reads = !takes_,
        .watches = true,
-       // A leader reserves a key for the node that it has woken, so that node has to lock it.
+       // Only the node of a woken client queues its attempt ahead of those of its later clients.
        .may_forward = attempts_ == 1});
 }
 

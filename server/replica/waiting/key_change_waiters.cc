@@ -107,23 +107,6 @@ void KeyChangeWaiters::expire_waiters_and_reservations(Instant now) {
   pass_turns_on([now](const Turn& turn) { return now >= turn.until; }, now);
 }
 
-// Two woken clients may each need the key that is reserved for the other. So the attempt of a node that has clients
-// here ends all reservations of the key. Nothing tells it from the attempts of that node's other clients, which queue
-// behind it.
-bool KeyChangeWaiters::end_reservations(std::string_view key, NodeId node) {
-  const auto [first, end] = reservations_.equal_range(key);
-  if (first == end) return false;
-  std::string of_node;  // The ids of its clients begin with this.
-  put_varint(of_node, node.value);
-  const auto waiter = change_waiters_.lower_bound(of_node);
-  const auto is_of_node = [&](const auto& reservation) { return reservation.second.client.starts_with(of_node); };
-  if ((waiter == change_waiters_.end() || !waiter->first.starts_with(of_node)) &&
-      std::ranges::none_of(reservations_, is_of_node))
-    return false;
-  reservations_.erase(first, end);
-  return true;
-}
-
 void KeyChangeWaiters::wake(const std::string& client, bool reserved) {
   auto change_waiter = change_waiters_.extract(client);
   if (!change_waiter) return;

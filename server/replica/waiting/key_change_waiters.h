@@ -53,8 +53,14 @@ class KeyChangeWaiters {
 
   bool any_reserved() const { return !reservations_.empty(); }
   bool is_reserved(std::string_view key) const { return reservations_.contains(key); }
-  // Ends the reservations of the key for the clients of `node`, whose attempt has come. False: there were none.
-  bool end_reservations(std::string_view key, NodeId node);
+  // Call this when the attempt of any blocked client has come. If it waited for the reservations of others, two woken
+  // clients could wait for each other. False: there were none.
+  bool end_reservations(std::string_view key) {
+    const auto [first, end] = reservations_.equal_range(key);
+    const bool has_any = first != end;
+    reservations_.erase(first, end);
+    return has_any;
+  }
 
  private:
   struct ChangeWaiter {
