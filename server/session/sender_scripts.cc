@@ -194,9 +194,9 @@ void CommandSender::retry_script_across_ranges() {
       read_words(in.rest(), words) && !words.empty() ? find_client_or_internal_command(words[0]) : nullptr;
   if (spec == nullptr) {
     reply.error("ERR internal error: the script could not be read");
-  } else if (order_.failure().refuses_sequence(script.key(), *spec)) {
-    reply.error(order_.failure().refusal());
   } else {
+    // Behind a failure, the coordinator refuses it. A refusal from here would not release the commands that wait for
+    // it.
     note_written(place);
     if (!sink_.execute(*spec, words, place, where, reply.proto(), reply)) return;
   }

@@ -44,10 +44,15 @@ std::vector<PendingTransaction> take_next_batch(std::list<PendingTransaction>& w
   return members;
 }
 
+bool is_behind_failure(const Session* client, const CommandSpec& spec, const ReplyTarget& target) {
+  return client != nullptr && client->pipeline_failure().refuses_sequence(target.sequence, spec);
+}
+
 }  // namespace
 
 bool TransactionCoordinator::execute(const CommandCall& call, RespWriter& reply) {
-  if (reads_each_key_alone(*call.spec) && !lines_.contains(call.target.id) && reader_.try_read_at_once(call, reply)) {
+  if (reads_each_key_alone(*call.spec) && !lines_.contains(call.target.id) &&
+      !is_behind_failure(hub_.find(call.target.id), *call.spec, call.target) && reader_.try_read_at_once(call, reply)) {
     add_load_to_first_key_range(call);
     return true;
   }
@@ -116,9 +121,9 @@ void TransactionCoordinator::start_next_of_session(uint64_t session) {
   TransactionBatch batch{take_next_batch(found->second.waiting), loop_.now()};
   const Session* client = hub_.find(session);
   const auto is_refused = [client](const PendingTransaction& one) {
-    return client->pipeline_failure().refuses_sequence(one.command.target().sequence, *one.command.spec());
+    return is_behind_failure(client, *one.command.spec(), one.command.target());
   };
-  if (client != nullptr && std::ranges::any_of(batch.members, is_refused))
+  if (std::ranges::any_of(batch.members, is_refused))
     return on_failed(std::move(batch), error_reply(client->pipeline_failure().refusal()));
   start_batch(std::move(batch));
 }
