@@ -87,7 +87,8 @@ void BlockedConnections::arm_timer() {
 
 void BlockedConnections::run_due_attempts() {
   const Instant now = loop_.now();
-  while (!due_.empty() && due_.begin()->first.first <= now) {
+  // An attempt that ends at once may be due again at once. That must not keep the event loop here.
+  for (size_t left = due_.size(); left > 0 && !due_.empty() && due_.begin()->first.first <= now; --left) {
     const std::shared_ptr<BlockedCommand> command = due_.begin()->second->shared_from_this();
     command->schedule_next_attempt(kNever);
     if (now >= command->deadline_ && !command->end_) command->end_ = Unblock::kTimeout;

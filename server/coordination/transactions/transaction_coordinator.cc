@@ -82,7 +82,9 @@ TransactionStepSender TransactionCoordinator::make_step_sender(KeyspaceId keyspa
 }
 
 TransactionStepSender TransactionCoordinator::make_step_sender(KeyspaceId keyspace, std::string_view key) const {
-  return make_step_sender(is_default(keyspace) ? hub_.keyspaces.database_zero->keyspace_of(key) : keyspace);
+  const KeyspaceChoices& choices = hub_.keyspaces;
+  return make_step_sender(is_default(keyspace) ? choices.database_zero->keyspace_of(key)
+                                               : choices.keyspace_of({0, choices.successor_of(keyspace)}, key));
 }
 
 // ---- the queues of connections ----
