@@ -115,7 +115,9 @@ void MovingKeyGate::watch_again(const Transaction& before) {
     return transaction.use_place({keyspace, sharding::key_slot(key)}, key);
   }
   for (const auto& [watched, mark] : before.watched()) transaction.watch(watched.first, watched.second, mark);
-  transaction.use_place(*place, before.key());
+  // Once the last rule is gone, `default` has all keys, and no command could join a transaction across keyspaces.
+  const bool is_reunited = *place == kAcrossKeyspaces && choices_.database_zero->routes.empty() && !choices_.moving;
+  transaction.use_place(is_reunited ? KeyPlace({}, kAcrossRanges) : *place, before.key());
 }
 
 }  // namespace cairn::server
