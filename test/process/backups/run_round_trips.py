@@ -125,9 +125,9 @@ def round_trip(seed, is_full, workspace):
     saved = contents(site)
     site.run("backup create")
     verify = "verify %s %s" % (to(site.asked), file)
-    site.run("export %s --for redis-8 %s" % (source(site.asked), file), 1, "--for cairn")
+    site.run("export %s --for redis-8.8 %s" % (source(site.asked), file), 1, "--for cairn")
     for_redis = {key: value for key, value in saved.items() if not key.startswith((b"series", b"bloom_filter"))}
-    for target, exported in ("cairn", saved), ("redis-8", for_redis):
+    for target, exported in ("cairn", saved), ("redis-8.8", for_redis):
         site.send([("DEL", key) for key in saved.keys() - exported.keys()])
         site.run("export %s --for %s %s" % (source(site.asked), target, file), says="exported %d keys" % len(exported))
         site.run(verify, says="compared %d keys: all equal" % len(exported))
