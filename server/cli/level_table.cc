@@ -41,6 +41,7 @@ constexpr auto kGatedFeatures = std::to_array<GatedFeature>({
      "backups run while keys are copied"},
     {kOutgrownKeyspacesLevel, "a small keyspace merges when a transaction is too large for several ranges"},
     {kDatabaseZeroLevel, "listings, FLUSHDB and transactions of database 0 cover the keys behind prefix rules"},
+    {kRowGroupsLevel, "sets and sorted sets that are created whole take far fewer rows"},
 });
 static_assert(std::ranges::is_sorted(kGatedFeatures, {}, &GatedFeature::level));
 static_assert(kGatedFeatures.back().level == kBuildLevel);

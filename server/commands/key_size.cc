@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/codec.h"
+#include "server/commands/collection/row_groups.h"
 #include "sharding/key_encoding.h"
 #include "storage/rows/row_page.h"
 
@@ -57,8 +58,10 @@ std::optional<size_t> estimate_size(RowView& rows, KeyAccess& key, const SizeEst
     page.prefix = key.rows_prefix();
     page.rows_max = options.rows_looked_at;
     size_t seen = 0, rows_bytes = 0;
+    const bool has_members = key.meta().type() == ValueType::kSortedSet || key.meta().type() == ValueType::kSet;
+    const auto count_row = [&](std::string_view /*name*/, std::string_view /*value*/) { return ++seen > 0; };
     const auto look = [&](std::string_view element, std::string_view row) {
-      ++seen;
+      if (!has_members || !is_row_group(element.substr(page.prefix.size())) || !visit_row_group(row, count_row)) ++seen;
       rows_bytes += element.size() + row.size() + options.row_overhead;
       ElementValue value;
       if (!key.exploded() || !decode_element(key.meta().encoding, row, value) || !value.chunked) return true;
@@ -68,8 +71,7 @@ std::optional<size_t> estimate_size(RowView& rows, KeyAccess& key, const SizeEst
     };
     RowView::PageEnd end;
     if (rows.page(page, look, end) == RowState::kNeedsRows) return std::nullopt;
-    const uint64_t all_rows =
-        key.meta().count * (key.meta().type() == ValueType::kSortedSet || key.meta().type() == ValueType::kSet ? 2 : 1);
+    const uint64_t all_rows = key.meta().count * (has_members ? 2 : 1);
     bytes += end.complete || seen == 0 ? rows_bytes : std::max(rows_bytes, rows_bytes / seen * all_rows);
   }
   if (key.meta().encoding == Encoding::kSeries && !add_estimated_series_block_bytes(rows, key, options, bytes))

@@ -18,6 +18,7 @@ constexpr uint64_t kFirstPageBytes = 4u << 20;
 // A command runs again for each page that comes from disk, so pages grow.
 constexpr uint64_t kPageGrowth = 4;
 constexpr uint64_t kPageBoundMax = uint64_t{1} << 40;
+constexpr uint8_t kHasRowGroups = 8;  // A flag of the meta row.
 }  // namespace
 
 Interval interval_with_prefix(std::string_view prefix) {
@@ -61,6 +62,11 @@ bool Collection::take_pending_pack_check() {
   return is_due;
 }
 
+uint8_t Collection::flags() const {
+  return static_cast<uint8_t>((groups_.any() ? kHasRowGroups : 0U) | std::to_underlying(layout_) << 1U |
+                              uint8_t{outgrown});
+}
+
 void Collection::decode() {
   count = meta_->count;
   expire_ms = meta_->expire_ms;
@@ -68,8 +74,9 @@ void Collection::decode() {
   Decoder in(meta_->payload.substr(kCollectionNumbersBytes));
   const uint8_t stored_flags = in.u8();
   outgrown = (stored_flags & 1U) != 0;
-  layout_ = static_cast<Layout>(stored_flags >> 1U);
+  layout_ = static_cast<Layout>((stored_flags & ~unsigned{kHasRowGroups}) >> 1U);
   header_ = in.bytes();
+  if ((stored_flags & kHasRowGroups) != 0) layout_ == Layout::kUnpacked&& exploded() ? groups_.decode(in) : in.fail();
   const bool has_members = encoding_ == Encoding::kSet || encoding_ == Encoding::kSortedSet;
   if (layout_ > (has_members ? Layout::kUnpacked : Layout::kRows) ||
       (layout_ == Layout::kPacked && (exploded() || !packed_.attach_to_stored_bytes(in.raw(in.remaining()), count))))
@@ -98,14 +105,31 @@ std::string_view Collection::copy_into_arena(std::string_view bytes) {
   return {copy, bytes.copy(copy, bytes.size())};
 }
 
+[[gnu::always_inline]] inline RowResult Collection::get_stored_row(std::string_view name) {
+  if (!call_.spend(WorkBudget::kRow)) return {RowState::kNeedsRows, {}};
+  const RowResult row = call_.ctx.rows.get(row_key(name));
+  if (row.state == RowState::kNeedsRows) call_.rows_missing();
+  return row;
+}
+
 std::optional<std::string_view> Collection::get_row(std::string_view name) {
   if (!exploded()) {
     const auto found = inline_rows_.find(name);
     return found == inline_rows_.end() ? std::nullopt : std::optional(found->second);
   }
-  if (!call_.spend(WorkBudget::kRow)) return std::nullopt;
-  const RowResult row = call_.ctx.rows.get(row_key(name));
-  if (row.state == RowState::kNeedsRows) call_.rows_missing();
+  // If the group is not in memory, the single row is asked for too, so that one fetch is enough.
+  if (const std::string group_name = groups_.any() ? groups_.group_of(name) : ""; !group_name.empty()) {
+    if (const RowResult group = get_stored_row(group_name); group.state == RowState::kFound) {
+      std::optional<std::string_view> found;
+      const auto look = [&](std::string_view other, std::string_view value) {
+        if (other == name) found = value;
+        return !found;
+      };
+      if (!visit_row_group(group.value, look)) call_.refuse(kCorruptRow);
+      return found;
+    }
+  }
+  const RowResult row = get_stored_row(name);
   return row.state == RowState::kFound ? std::optional(row.value) : std::nullopt;
 }
 
@@ -121,20 +145,41 @@ bool Collection::scan_rows(const Interval& names, const Scan& how, const Visit& 
   return true;
 }
 
+// False: the scan ends here.
+bool Collection::visit_group(std::string_view group, const Interval& names, const Visit& visit) {
+  bool more = true;
+  const auto see = [&](std::string_view name, std::string_view value) {
+    return more = name < names.from || (name < names.to && call_.spend(1) && visit(name, value));
+  };
+  if (visit_row_group(group, see)) return more;
+  call_.refuse(kCorruptRow);
+  return false;
+}
+
 bool Collection::scan_stored_rows_in_pages(const Interval& names, const Scan& how, const Visit& visit) {
+  const bool has_groups = groups_.any();
+  CAIRN_ASSERT_MSG(!has_groups || (how.from == End::kLow && how.values), "groups are read forwards, and whole");
+  // The name of a group sorts before its rows, so a scan that begins within one would not meet it.
+  if (const std::string first = has_groups ? groups_.group_of(names.from) : ""; !first.empty()) {
+    const RowResult group = get_stored_row(first);
+    if (group.state == RowState::kNeedsRows) return false;
+    if (group.state == RowState::kFound && !visit_group(group.value, names, visit)) return true;
+  }
   storage::RowPage page;
   page.prefix = row_key({});
   page.reverse = how.from == End::kHigh;
   page.start_after = row_key(page.reverse ? names.to : names.from);
   page.start_included = !page.reverse;
   page.bound = row_key(page.reverse ? names.from : names.to);
-  page.rows_max = std::clamp<uint64_t>(how.expected, 1, std::min(call_.ctx.rows.first_page_rows, kPageBoundMax));
+  page.rows_max = std::clamp<uint64_t>(groups_.rows_with_members(how.expected, count), 1,
+                                       std::min(call_.ctx.rows.first_page_rows, kPageBoundMax));
   page.bytes_max = kFirstPageBytes;
   if (!how.values) page.value_bytes_max = 0;
   bool more = true;
   const auto see = [&](std::string_view key, std::string_view value) {
+    const std::string_view name = key.substr(prefix_bytes());
     return more = call_.spend(WorkBudget::of_scanned(key.size() + value.size())) &&
-                  visit(key.substr(prefix_bytes()), value);
+                  (has_groups && is_row_group(name) ? visit_group(value, names, visit) : visit(name, value));
   };
   for (;;) {
     RowView::PageEnd end;
@@ -169,21 +214,49 @@ std::optional<std::string> Collection::row_name_at_offset(const Interval& names,
   return found;
 }
 
+[[gnu::always_inline]] inline void Collection::write_stored_row(std::string_view name,
+                                                                std::optional<std::string_view> value) {
+  if (!call_.ok()) return;
+  value ? call_.ctx.rows.put(row_key(name), *value) : call_.ctx.rows.remove(row_key(name));
+  call_.wrote_row();
+}
+
+// False: the row stands alone. The group is read even after a failure, so that it is fetched with the other rows.
+bool Collection::try_to_change_group(std::string_view name, std::optional<std::string_view> value) {
+  const std::string group_name = groups_.group_of(name);
+  const RowResult group = group_name.empty() ? RowResult() : get_stored_row(group_name);
+  if (group.state != RowState::kFound) return false;
+  std::string changed;
+  if (!write_changed_row_group(group.value, name, value, changed)) call_.refuse(kCorruptRow);
+  if (!call_.ok()) return true;
+  if (!changed.empty() && changed.size() <= row_group_bytes_max(call_.ctx.rows.packed_bytes_max)) {
+    write_stored_row(group_name, changed);
+    return true;
+  }
+  write_stored_row(group_name, std::nullopt);
+  groups_.note_removal_of(group_name);
+  lost_group_ = true;
+  const auto put_alone = [this](std::string_view row_name, std::string_view row) {
+    write_stored_row(row_name, row);
+    return true;
+  };
+  if (!changed.empty() && !visit_row_group(changed, put_alone)) call_.refuse(kCorruptRow);
+  return true;
+}
+
 void Collection::put_row(std::string_view name, std::string_view value) {
   if (!exploded()) {
     if (call_.spend(WorkBudget::kRow / 2)) inline_rows_.insert_or_assign(copy_into_arena(name), copy_into_arena(value));
-  } else if (call_.ok()) {
-    call_.ctx.rows.put(row_key(name), value);
-    call_.wrote_row();
+  } else if (!groups_.any() || !try_to_change_group(name, value)) {
+    write_stored_row(name, value);
   }
 }
 
 void Collection::remove_row(std::string_view name) {
   if (!exploded()) {
     inline_rows_.erase(name);
-  } else if (call_.ok()) {
-    call_.ctx.rows.remove(row_key(name));
-    call_.wrote_row();
+  } else if (!groups_.any() || !try_to_change_group(name, std::nullopt)) {
+    write_stored_row(name, std::nullopt);
   }
 }
 
@@ -216,6 +289,7 @@ void Collection::delete_key_and_reset(bool keep_expiry) {
   meta_.reset();
   inline_rows_.clear();
   packed_ = {};
+  groups_ = {};
   layout_ = can_use_packed_layout() ? Layout::kPacked : Layout::kRows;
   header_ = {};
   set_version_and_row_prefix(0);
@@ -244,13 +318,45 @@ bool Collection::fits_inline() const {
 void Collection::convert_inline_to_rows() {
   set_version_and_row_prefix(call_.ctx.rows.next_version(key_prefix()));
   mark_key(call_.ctx, key_prefix());
-  for (const auto& [name, value] : inline_rows_) put_row(name, value);
+  // A collection that grows member by member gets no groups, because its next members would break them up.
+  uint64_t members = 0, member_bytes = 0;
+  for (const auto& [name, value] : inline_rows_) {
+    if (exists() || layout_ != Layout::kUnpacked || !name.starts_with(kMemberPart)) break;
+    ++members;
+    member_bytes += name.size() - kMemberAt;
+  }
+  RowGroupWriter writer = group_writer(members, member_bytes);
+  for (const auto& [name, value] : inline_rows_) writer.add(name, value);
+  writer.finish();
   inline_rows_.clear();
+}
+
+RowGroupWriter Collection::group_writer(uint64_t members, uint64_t member_bytes) {
+  const RowView& rows = call_.ctx.rows;
+  // A size limit counts the bytes of rows, and a key must count the same whichever commands have made it.
+  const bool may_group = rows.level >= kRowGroupsLevel && !rows.cache.limited;
+  const size_t bytes_max = may_group ? row_group_bytes_max(rows.packed_bytes_max) : 0;
+  return {groups_, {members, member_bytes, bytes_max}, [this](std::string_view name, std::string_view value) {
+            write_stored_row(name, value);
+          }};
+}
+
+void Collection::put_new_members(uint64_t members, uint64_t member_bytes,
+                                 const std::function<void(RowGroupWriter&)>& fill) {
+  CAIRN_ASSERT(count == 0 && layout_ == Layout::kPacked);
+  (void)take_items_and_unpack();
+  if (!call_.spend(WorkBudget::kRow / 2 * members)) return;
+  convert_inline_to_rows();
+  RowGroupWriter writer = group_writer(members, member_bytes);
+  fill(writer);
+  writer.finish();
+  count = members;
+  outgrown = true;
 }
 
 void Collection::use_row_layout_if_large(uint64_t elements) {
   if (elements <= PackedItems::kItemsMax) return;
-  if (layout_ == Layout::kPacked) (void)take_items_and_unpack();
+  CAIRN_ASSERT_MSG(!can_use_packed_layout(), "sets and sorted sets have put_new_members()");
   if (call_.expect(WorkBudget::kRow * elements)) convert_inline_to_rows();
 }
 
@@ -266,8 +372,8 @@ void Collection::save_or_delete_if_empty(std::string_view header) {
     set_version_and_row_prefix(call_.ctx.rows.next_version(key_prefix()));
     bulk->move_bulk(before, row_key({}));
   }
-  if (may_keep_meta_row && exists() && exploded() && meta_->version == version_ && meta_->count == count &&
-      meta_->expire_ms == expire_ms && header == header_ &&
+  if (may_keep_meta_row && !lost_group_ && exists() && exploded() && meta_->version == version_ &&
+      meta_->count == count && meta_->expire_ms == expire_ms && header == header_ &&
       flags() == static_cast<uint8_t>(meta_->payload[kCollectionNumbersBytes]))
     return;
   if (exists()) meta_->version = 0;  // The stored row is no longer the one that was read.
@@ -277,6 +383,7 @@ void Collection::save_or_delete_if_empty(std::string_view header) {
   put_u64(row, count);
   put_u8(row, flags());
   put_bytes(row, header);
+  if (groups_.any()) groups_.encode(row);
   if (layout_ == Layout::kPacked) {
     CAIRN_ASSERT(packed_.size() == count && inline_rows_.empty() && !exploded());
     packed_.append_encoded_to(row);

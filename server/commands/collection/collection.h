@@ -14,6 +14,7 @@
 
 #include "server/commands/collection/call.h"
 #include "server/commands/collection/packed_items.h"
+#include "server/commands/collection/row_groups.h"
 
 namespace cairn::server {
 
@@ -30,7 +31,8 @@ Interval interval_with_prefix(std::string_view prefix);
 // to. A small collection keeps the map in the key's meta row, and a large one has a row for each name. The code of
 // lists, sets and the other types does not see the difference.
 //
-// A small set or sorted set has no map. Its members are packed() into the meta row instead, each only once.
+// A small set or sorted set has no map. Its members are packed() into the meta row instead, each only once. A large one
+// may store its rows in RowGroups, which its code does not see either.
 class Collection {
  public:
   // A visitor returns false to stop. Its views last only for the call, which must not change this collection.
@@ -70,7 +72,7 @@ class Collection {
     if (all > row_key_.size()) row_key_.resize(std::max(all, row_key_.capacity()), boost::container::default_init);
     return row_key_.data() + prefix_bytes();
   }
-  // The returned view lasts until the row is written.
+  // The returned view lasts until the row is written, or in a set or sorted set until any member is.
   std::optional<std::string_view> get_row(std::string_view name);
   // Visits the rows of the interval. Returns false if rows must be fetched first.
   bool scan_rows(const Interval& names, const Scan& how, const Visit& visit);
@@ -95,6 +97,9 @@ class Collection {
   // Says that a new collection is certain to be saved with this many elements. A large one is then not gathered in
   // memory first.
   void use_row_layout_if_large(uint64_t elements);
+  // Makes a new set or sorted set too large to be packed out of the rows that `fill` adds, and sets its count.
+  // Requires: it is empty and certain to be saved.
+  void put_new_members(uint64_t members, uint64_t member_bytes, const std::function<void(RowGroupWriter&)>& fill);
   // Gives each name a row of its own, however small the collection is. Requires: !packed().
   void use_row_layout() {
     if (!exploded() && call_.ok()) convert_inline_to_rows();
@@ -125,10 +130,15 @@ class Collection {
   enum class Layout : uint8_t { kRows = 0, kPacked = 1, kUnpacked = 2 };
 
   bool can_use_packed_layout() const;
-  uint8_t flags() const { return static_cast<uint8_t>(std::to_underlying(layout_) << 1U | uint8_t{outgrown}); }
+  uint8_t flags() const;
   void decode();
   void send_keyspace_notifications(std::string_view event, bool stored) const;
   bool scan_stored_rows_in_pages(const Interval& names, const Scan& how, const Visit& visit);
+  bool visit_group(std::string_view group, const Interval& names, const Visit& visit);
+  RowResult get_stored_row(std::string_view name);
+  void write_stored_row(std::string_view name, std::optional<std::string_view> value);
+  bool try_to_change_group(std::string_view name, std::optional<std::string_view> value);
+  RowGroupWriter group_writer(uint64_t members, uint64_t member_bytes);
   bool fits_inline() const;
   void convert_inline_to_rows();
   void set_version_and_row_prefix(uint64_t version);
@@ -147,7 +157,9 @@ class Collection {
   std::string_view header_;
   uint64_t version_ = 0;
   Layout layout_ = Layout::kRows;
-  PackedItems packed_;  // It is empty unless the layout is kPacked, in which case there are no rows.
+  RowGroups groups_;
+  bool lost_group_ = false;  // The stored meta row still counts it.
+  PackedItems packed_;       // It is empty unless the layout is kPacked, in which case there are no rows.
   std::pmr::monotonic_buffer_resource memory_;
   // The rows of a small collection, which is stored in its meta row. Its size limit is checked only in
   // save_or_delete_if_empty().

@@ -12,20 +12,18 @@
 
 namespace cairn::server {
 namespace {
-constexpr std::string_view kMemberPart = "e";
-constexpr size_t kMemberAt = 5;  // The offset of the member in a row name, after the part byte and the hash.
 constexpr uint64_t kRepeatedMax = 1u << 20;
 constexpr uint64_t kHashEnd = uint64_t{1} << 32;
 
 std::string first_row_name_for_hash(uint64_t hash) {
-  if (hash >= kHashEnd) return interval_with_prefix(kMemberPart).to;
-  std::string name(kMemberPart);
+  if (hash >= kHashEnd) return interval_of_all_member_rows().to;
+  std::string name(1, kMemberPart);
   put_big_u32(name, static_cast<uint32_t>(hash));
   return name;
 }
 
 void append_member_row_name(std::string& row, std::string_view member) {
-  char* const out = write_raw(extend(row, kMemberAt + member.size()), kMemberPart);
+  char* const out = write_fixed(extend(row, kMemberAt + member.size()), kMemberPart);
   write_raw(write_fixed(out, std::byteswap(hash32(member))), member);
 }
 
@@ -75,7 +73,26 @@ void set_member_row_key(std::string& row_key, std::string_view meta_key, uint64_
   append_member_row_name(row_key, member);
 }
 std::string_view member_from_row_name(std::string_view row) { return row.substr(kMemberAt); }
-Interval interval_of_all_member_rows() { return interval_with_prefix(kMemberPart); }
+Interval interval_of_all_member_rows() { return interval_with_prefix({&kMemberPart, 1}); }
+
+void add_member_rows(RowGroupWriter& writer, size_t count, const std::function<std::string_view(size_t)>& member_at,
+                     const std::function<void(size_t, std::string&)>& write_value) {
+  std::vector<std::pair<uint32_t, uint32_t>> order;  // The hash and the index of each member.
+  order.reserve(count);
+  for (size_t i = 0; i < count; ++i) order.emplace_back(hash32(member_at(i)), i);
+  const auto is_before = [&](auto a, auto b) {
+    return a.first != b.first ? a.first < b.first : member_at(a.second) < member_at(b.second);
+  };
+  if (!std::ranges::is_sorted(order, is_before)) std::ranges::sort(order, is_before);
+  std::string name, value;
+  for (const auto& [hash, index] : order) {
+    name.clear();
+    value.clear();
+    append_member_row_name(name, member_at(index));
+    write_value(index, value);
+    writer.add(name, value);
+  }
+}
 
 size_t packed_lower_bound(const PackedItems& items, Encoding encoding, std::string_view item) {
   if (encoding == Encoding::kSet)
@@ -159,7 +176,7 @@ void run_sscan_or_zscan(Call& call, Encoding encoding, std::string (*text_of)(st
     return true;
   };
   const auto look = [&](std::string_view name, std::string_view value) {
-    const uint64_t hash = get_big_u32(name.data() + kMemberPart.size());
+    const uint64_t hash = get_big_u32(name.data() + sizeof kMemberPart);
     if (seen++ >= wanted && hash != last) {
       next = hash;
       return false;

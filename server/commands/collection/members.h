@@ -14,6 +14,9 @@ std::string row_name_for_member(std::string_view member);
 void set_member_row_key(std::string& row_key, std::string_view meta_key, uint64_t version, std::string_view member);
 std::string_view member_from_row_name(std::string_view row);
 Interval interval_of_all_member_rows();
+// Adds the rows of `count` distinct members, which come in any order. `write_value(i, row)` appends the value of one.
+void add_member_rows(RowGroupWriter& writer, size_t count, const std::function<std::string_view(size_t)>& member_at,
+                     const std::function<void(size_t, std::string&)>& write_value);
 
 // Returns the index that an item has, or would get, in a packed collection. A sorted set is ordered by score, and a set
 // so that its integers ascend.

@@ -255,9 +255,10 @@ void restore_value(Call& call, const rdb::Value& value, uint64_t expire_ms) {
     }
     case ValueType::kSortedSet: {
       SortedSet set(call, key);
-      set.rows.use_row_layout_if_large(value.items.size());
-      for (size_t i = 0; i < value.items.size(); ++i)
-        set.set_member_score(value.items[i], std::nullopt, value.scores[i]);
+      std::vector<std::string> order_keys;
+      for (size_t i = 0; i < value.items.size() && call.reserve_memory(value.items[i].size()); ++i)
+        order_keys.push_back(encode_score_member_key(value.scores[i], value.items[i]));
+      set.fill(order_keys);
       set.rows.expire_ms = expire_ms;
       return set.save();
     }

@@ -28,6 +28,7 @@ inline constexpr uint32_t kExactExportsLevel = 34;
 inline constexpr uint32_t kRuleUpkeepLevel = 34;
 inline constexpr uint32_t kOutgrownKeyspacesLevel = 34;
 inline constexpr uint32_t kDatabaseZeroLevel = 34;
+inline constexpr uint32_t kRowGroupsLevel = 34;
 
 inline constexpr uint32_t kBuildLevel = 34;  // This build knows all levels up to this one.
 

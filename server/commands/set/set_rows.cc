@@ -10,17 +10,11 @@ namespace {
 constexpr uint64_t kIntegerSetMax = 512;
 constexpr uint64_t kPoppedOneByOne = 64;
 
-std::string member_index_row_name(uint64_t index) {
-  std::string name{'p', static_cast<char>(index >> 32)};
-  put_big_u32(name, static_cast<uint32_t>(index));
-  return name;
-}
-
 void write_member_and_index_rows(Collection& set, std::string_view row, std::string_view member, uint64_t index) {
   std::string value;
   put_varint(value, index);
   set.put_row(row, value);
-  set.put_row(member_index_row_name(index), member);
+  set.put_row(row_name_for_place(index), member);
 }
 
 void update_set_size_and_encoding(Collection& set, std::string_view member) {
@@ -53,14 +47,14 @@ void remove_member(Collection& set, std::string_view member, uint64_t index) {
     write_member_and_index_rows(set, row_name_for_member(last), last, index);
   }
   set.remove_row(row_name_for_member(member));
-  set.remove_row(member_index_row_name(set.count));
+  set.remove_row(row_name_for_place(set.count));
 }
 
 // A pop looks up two rows and writes four. For a large share it is cheaper to read the set in order, and to write what
 // stays as a new one.
 void pop_by_rewriting(Collection& set, uint64_t count, const std::function<void(std::string_view)>& on_popped) {
   Call& call = set.call();
-  if (!call.expect(2 * WorkBudget::kRow * (set.count - count))) return;
+  if (!call.expect(set.count + WorkBudget::kRow * (set.count - count))) return;
   std::vector<std::string> staying;
   uint64_t unseen = set.count;
   visit_members(set, [&](std::string_view member, std::string_view) {
@@ -94,15 +88,25 @@ bool add_or_remove_member(Collection& set, std::string_view member, bool should_
 }
 
 void fill_set(Collection& set, std::span<const std::string> members) {
-  set.use_row_layout_if_large(members.size());
-  for (const std::string& member : members)
-    set.packed() != nullptr ? void(add_or_remove_member(set, member, true))
-                            : add_member(set, row_name_for_member(member), member);
+  if (members.size() <= PackedItems::kItemsMax) {
+    for (const std::string& member : members)
+      set.packed() != nullptr ? void(add_or_remove_member(set, member, true))
+                              : add_member(set, row_name_for_member(member), member);
+    return;
+  }
+  uint64_t bytes = 0;
+  for (const std::string& member : members) bytes += member.size();
+  set.put_new_members(members.size(), bytes, [&](RowGroupWriter& writer) {
+    add_member_rows(
+        writer, members.size(), [&](size_t place) { return std::string_view(members[place]); },
+        [](size_t place, std::string& row) { put_varint(row, place); });
+    for (size_t place = 0; place < members.size(); ++place) writer.add(row_name_for_place(place), members[place]);
+  });
 }
 
 std::string member_at(Collection& set, uint64_t index) {
   if (const PackedItems* members = set.packed()) return std::string((*members)[index]);
-  const auto member = set.get_row(member_index_row_name(index));
+  const auto member = set.get_row(row_name_for_place(index));
   if (!member) set.call().refuse(kCorruptRow);
   return std::string(member.value_or(""));
 }

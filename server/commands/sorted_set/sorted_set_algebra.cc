@@ -22,6 +22,10 @@ class ScoredAlgebra {
     while (at_ < call_.argv.size()) {
       if (!parse_option()) return;
     }
+    // A union is at least as large as each source, so a long one leaves the event loop before it has cost much there.
+    const uint64_t least =
+        algebra_ == Algebra::kUnion ? std::ranges::max_element(sources_, {}, &Collection::count)->count : 0;
+    if (!call_.expect(least * (wanted_ == Wanted::kStore ? 2 : 1) * (WorkBudget::kRow + 1))) return;
     std::vector<std::string> keys;
     int64_t count = 0;
     visit_set_operation_result(algebra_, sources_, [&](std::string_view member, std::span<SourceValue> values) {

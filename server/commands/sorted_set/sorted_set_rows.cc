@@ -71,11 +71,9 @@ void store_sorted_set_and_reply(Call& call, std::string_view key, const std::vec
                                 std::string_view event) {
   const Asking asking(call.ctx, false);
   SortedSet target(call, key);
-  if (!call.ok() || !call.expect(3 * WorkBudget::kRow * order_keys.size())) return;
+  if (!call.ok() || !call.expect(WorkBudget::kRow * order_keys.size())) return;
   target.clear();
-  target.rows.use_row_layout_if_large(order_keys.size());
-  for (const std::string& entry : order_keys)
-    target.set_member_score(member_of(entry), std::nullopt, decode_score_from_key(entry));
+  target.fill(order_keys);
   target.save();
   target.rows.announce_stored(event);
   call.count(order_keys.size());
@@ -107,6 +105,22 @@ void SortedSet::visit_order_keys(CountedTree::Walk options, const CountedTree::V
 void SortedSet::clear() {
   rows.delete_key_and_reset();
   order_.clear();
+}
+
+void SortedSet::fill(std::span<const std::string> order_keys) {
+  if (order_keys.size() <= PackedItems::kItemsMax) {
+    for (const std::string& key : order_keys)
+      set_member_score(member_of(key), std::nullopt, decode_score_from_key(key));
+    return;
+  }
+  uint64_t bytes = 0;
+  for (const std::string& key : order_keys) bytes += key.size();
+  rows.put_new_members(order_keys.size(), bytes, [&](RowGroupWriter& writer) {
+    add_member_rows(
+        writer, order_keys.size(), [&](size_t i) { return member_of(order_keys[i]); },
+        [&](size_t i, std::string& row) { row.append(order_keys[i], 0, sizeof(double)); });
+    for (const std::string& key : order_keys) order_.toggle(key);
+  });
 }
 
 void SortedSet::insert_member_rows(std::string key) {
@@ -180,8 +194,7 @@ void SortedSet::erase_ranks(Slice ranks) {
   if (!call.ok()) return;
   rows.clear_rows_for_rewrite();
   order_.clear();
-  rows.use_row_layout_if_large(staying);
-  for (const std::string& key : keys) set_member_score(member_of(key), std::nullopt, decode_score_from_key(key));
+  fill(keys);
 }
 
 void SortedSet::save() {

@@ -46,7 +46,8 @@ class SortedSet {
   std::string order_key_at_rank(uint64_t rank);
   void visit_order_keys(CountedTree::Walk options, const CountedTree::Visit& visit);
 
-  void clear();  // Deletes the key, of any type.
+  void clear();                                        // Deletes the key, of any type.
+  void fill(std::span<const std::string> order_keys);  // Requires: the set is new, and the members are distinct.
   void set_member_score(std::string_view member, std::optional<double> old_score, double score);
   void erase(std::span<const std::string> order_keys);
   // Erases the members of these ranks. The work grows with the members that go or with those that stay, whichever are
