@@ -76,7 +76,8 @@ void Collection::decode() {
   outgrown = (stored_flags & 1U) != 0;
   layout_ = static_cast<Layout>((stored_flags & ~unsigned{kHasRowGroups}) >> 1U);
   header_ = in.bytes();
-  if ((stored_flags & kHasRowGroups) != 0) layout_ == Layout::kUnpacked&& exploded() ? groups_.decode(in) : in.fail();
+  if ((stored_flags & kHasRowGroups) != 0) groups_.decode(in);
+  if (groups_.any() && (layout_ != Layout::kUnpacked || !exploded())) in.fail();
   const bool has_members = encoding_ == Encoding::kSet || encoding_ == Encoding::kSortedSet;
   if (layout_ > (has_members ? Layout::kUnpacked : Layout::kRows) ||
       (layout_ == Layout::kPacked && (exploded() || !packed_.attach_to_stored_bytes(in.raw(in.remaining()), count))))
@@ -112,22 +113,33 @@ std::string_view Collection::copy_into_arena(std::string_view bytes) {
   return row;
 }
 
+// Finds nothing if the row stands alone, or if its group is not in memory. The caller then asks for the single row, so
+// that one fetch brings both.
+Collection::OpenGroups::iterator Collection::open_group_of(std::string_view name) {
+  std::string group_name = groups_.group_of(name);
+  if (group_name.empty()) return open_groups_.end();
+  const auto at = open_groups_.lower_bound(group_name);
+  if (at != open_groups_.end() && at->first == group_name)
+    return call_.spend(WorkBudget::kRow / 2) ? at : open_groups_.end();
+  const RowResult stored = get_stored_row(group_name);
+  if (stored.state != RowState::kFound) return open_groups_.end();
+  call_.reserve_memory(sizeof(OpenGroups::value_type) + stored.value.size());
+  return open_groups_.emplace_hint(at, std::move(group_name), OpenGroup{stored.value});
+}
+
 std::optional<std::string_view> Collection::get_row(std::string_view name) {
   if (!exploded()) {
     const auto found = inline_rows_.find(name);
     return found == inline_rows_.end() ? std::nullopt : std::optional(found->second);
   }
-  // If the group is not in memory, the single row is asked for too, so that one fetch is enough.
-  if (const std::string group_name = groups_.any() ? groups_.group_of(name) : ""; !group_name.empty()) {
-    if (const RowResult group = get_stored_row(group_name); group.state == RowState::kFound) {
-      std::optional<std::string_view> found;
-      const auto look = [&](std::string_view other, std::string_view value) {
-        if (other == name) found = value;
-        return !found;
-      };
-      if (!visit_row_group(group.value, look)) call_.refuse(kCorruptRow);
-      return found;
-    }
+  if (const auto group = groups_.any() ? open_group_of(name) : open_groups_.end(); group != open_groups_.end()) {
+    std::optional<std::string_view> found;
+    const auto look = [&](std::string_view other, std::string_view value) {
+      if (other == name) found = value;
+      return !found;
+    };
+    if (!visit_row_group(group->second.rows, look)) call_.refuse(kCorruptRow);
+    return found;
   }
   const RowResult row = get_stored_row(name);
   return row.state == RowState::kFound ? std::optional(row.value) : std::nullopt;
@@ -159,6 +171,7 @@ bool Collection::visit_group(std::string_view group, const Interval& names, cons
 bool Collection::scan_stored_rows_in_pages(const Interval& names, const Scan& how, const Visit& visit) {
   const bool has_groups = groups_.any();
   CAIRN_ASSERT_MSG(!has_groups || (how.from == End::kLow && how.values), "groups are read forwards, and whole");
+  write_changed_groups();
   // The name of a group sorts before its rows, so a scan that begins within one would not meet it.
   if (const std::string first = has_groups ? groups_.group_of(names.from) : ""; !first.empty()) {
     const RowResult group = get_stored_row(first);
@@ -223,25 +236,34 @@ std::optional<std::string> Collection::row_name_at_offset(const Interval& names,
 
 // False: the row stands alone. The group is read even after a failure, so that it is fetched with the other rows.
 bool Collection::try_to_change_group(std::string_view name, std::optional<std::string_view> value) {
-  const std::string group_name = groups_.group_of(name);
-  const RowResult group = group_name.empty() ? RowResult() : get_stored_row(group_name);
-  if (group.state != RowState::kFound) return false;
+  const auto open = open_group_of(name);
+  if (open == open_groups_.end()) return false;
+  auto& [group_name, group] = *open;
   std::string changed;
-  if (!write_changed_row_group(group.value, name, value, changed)) call_.refuse(kCorruptRow);
+  if (!write_changed_row_group(group.rows, name, value, changed)) call_.refuse(kCorruptRow);
   if (!call_.ok()) return true;
   if (!changed.empty() && changed.size() <= row_group_bytes_max(call_.ctx.rows.packed_bytes_max)) {
-    write_stored_row(group_name, changed);
+    if (group.changed.empty()) call_.reserve_memory(changed.size());
+    group.rows = group.changed = std::move(changed);
     return true;
   }
   write_stored_row(group_name, std::nullopt);
   groups_.note_removal_of(group_name);
   lost_group_ = true;
+  open_groups_.erase(open);
   const auto put_alone = [this](std::string_view row_name, std::string_view row) {
     write_stored_row(row_name, row);
     return true;
   };
   if (!changed.empty() && !visit_row_group(changed, put_alone)) call_.refuse(kCorruptRow);
   return true;
+}
+
+void Collection::write_changed_groups() {
+  while (!open_groups_.empty()) {
+    const auto open = open_groups_.extract(open_groups_.begin());
+    if (!open.mapped().changed.empty()) write_stored_row(open.key(), open.mapped().changed);
+  }
 }
 
 void Collection::put_row(std::string_view name, std::string_view value) {
@@ -290,6 +312,7 @@ void Collection::delete_key_and_reset(bool keep_expiry) {
   inline_rows_.clear();
   packed_ = {};
   groups_ = {};
+  open_groups_.clear();
   layout_ = can_use_packed_layout() ? Layout::kPacked : Layout::kRows;
   header_ = {};
   set_version_and_row_prefix(0);
@@ -363,6 +386,7 @@ void Collection::use_row_layout_if_large(uint64_t elements) {
 void Collection::save_or_delete_if_empty(std::string_view header) {
   if (!call_.ok()) return;
   if (count == 0 && encoding_ != Encoding::kStream) return delete_key_and_reset();
+  if (!open_groups_.empty()) write_changed_groups();
   if (!fits_inline()) {
     convert_inline_to_rows();
   } else if (BulkWriter* bulk = call_.ctx.rows.bulk;

@@ -72,7 +72,7 @@ class Collection {
     if (all > row_key_.size()) row_key_.resize(std::max(all, row_key_.capacity()), boost::container::default_init);
     return row_key_.data() + prefix_bytes();
   }
-  // The returned view lasts until the row is written, or in a set or sorted set until any member is.
+  // The returned view lasts until the row is written, or in a set or sorted set until the next change or scan.
   std::optional<std::string_view> get_row(std::string_view name);
   // Visits the rows of the interval. Returns false if rows must be fetched first.
   bool scan_rows(const Interval& names, const Scan& how, const Visit& visit);
@@ -129,6 +129,14 @@ class Collection {
   // The values are stored in the meta row. kUnpacked is a map of rows that was found too large to be packed.
   enum class Layout : uint8_t { kRows = 0, kPacked = 1, kUnpacked = 2 };
 
+  // A command reads each group once, and writes it once. Otherwise one on many members would hold a copy of a group for
+  // each of them.
+  struct OpenGroup {
+    std::string_view rows;
+    std::string changed = {};  // If it is not empty, `rows` points to it, and it is not written yet.
+  };
+  using OpenGroups = std::map<std::string, OpenGroup>;
+
   bool can_use_packed_layout() const;
   uint8_t flags() const;
   void decode();
@@ -137,6 +145,8 @@ class Collection {
   bool visit_group(std::string_view group, const Interval& names, const Visit& visit);
   RowResult get_stored_row(std::string_view name);
   void write_stored_row(std::string_view name, std::optional<std::string_view> value);
+  OpenGroups::iterator open_group_of(std::string_view name);
+  void write_changed_groups();
   bool try_to_change_group(std::string_view name, std::optional<std::string_view> value);
   RowGroupWriter group_writer(uint64_t members, uint64_t member_bytes);
   bool fits_inline() const;
@@ -158,6 +168,7 @@ class Collection {
   uint64_t version_ = 0;
   Layout layout_ = Layout::kRows;
   RowGroups groups_;
+  OpenGroups open_groups_;
   bool lost_group_ = false;  // The stored meta row still counts it.
   PackedItems packed_;       // It is empty unless the layout is kPacked, in which case there are no rows.
   std::pmr::monotonic_buffer_resource memory_;

@@ -122,6 +122,20 @@ TEST_CASE("a set that outgrows its groups ends with single rows, and one that is
   CHECK(rows_of(h) == 3);
 }
 
+TEST_CASE("a command on many members reads and writes each group once") {
+  SessionHarness h;
+  Words words{"SADD", "s"};
+  for (int i = 0; i < 2000; ++i) words.push_back(to_string(i));
+  h(words);
+  const size_t set_bytes = h.sink.rows.effect_bytes;
+  h({"SRANDMEMBER", "s", "-100000"});
+  CHECK(h.sink.rows.read_bytes < set_bytes);
+  words.front() = "SREM";
+  words.resize(1500);
+  CHECK(h(words) == ":1498\r\n");
+  CHECK(h.sink.rows.effect_bytes < set_bytes);
+}
+
 TEST_CASE("MEMORY USAGE of a set in groups is near the size of its rows") {
   SessionHarness h;
   Words add{"SADD", "s"};
