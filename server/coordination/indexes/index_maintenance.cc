@@ -20,7 +20,8 @@ constexpr Duration kRestOfPass = 2, kRestMax = 20 * kMillisecond;
 // Short passes, as after a split, finish quickly. After this many steps, a pass slows down to a tenth of the time.
 constexpr uint64_t kStepsOfBriefPasses = 64;
 constexpr Duration kRestOfLongPass = 9;
-constexpr Duration kYieldFor = 100 * kMillisecond;  // A pass yields this long after another command has run.
+// A pass yields this long for each use of a key by others, up to a maximum. A few commands a second hardly delay it.
+constexpr Duration kYieldForUse = 2 * kMillisecond, kYieldMax = 100 * kMillisecond;
 constexpr Duration kAfterTrouble = 200 * kMillisecond;
 constexpr Duration kStepTimeMax = kSecond;  // A step waits this long for a leader, and then makes way for other ranges.
 // The session id under which steps are routed. No connection has such an id.
@@ -40,7 +41,10 @@ void IndexMaintenance::schedule_feed_publishing(RangeId range, bool maintains_st
 void IndexMaintenance::add_task(Name name) {
   const auto [task, fresh] = tasks_.try_emplace(name);
   task->second.again = !fresh;
-  if (fresh && name.second == kPass) pass_steps_ = 0;
+  if (fresh && name.second == kPass) {
+    pass_steps_ = 0;
+    key_uses_ = count_key_uses();
+  }
   if (fresh) enqueue_after_pause(name, name.second == kPass ? 0 : kGatherFor);
 }
 
@@ -105,11 +109,19 @@ Duration IndexMaintenance::count_step_and_choose_pause(Duration step_time) {
   return other_commands_ran_recently() ? std::min(step_time * (is_long ? kRestOfLongPass : kRestOfPass), kRestMax) : 0;
 }
 
-// Whether other commands have run lately. The last step of a pass may have taken two evaluations itself.
+// The pages of queries and of FT.INFO do not count. They scan until the pass ends, so yielding would make them slower.
+uint64_t IndexMaintenance::count_key_uses() const {
+  const ReplicaMetrics& replicas = counters_.replica;
+  return replicas.lookups.hits.get() + replicas.lookups.misses.get() + replicas.writes_acked.get();
+}
+
+// Whether other commands have run lately. The last step of the pass was a write itself.
 bool IndexMaintenance::other_commands_ran_recently() {
-  const uint64_t evaluations = counters_.replica.evaluations.get();
-  if (evaluations - std::exchange(evaluations_, evaluations) > 2) yields_until_ = loop_.now() + kYieldFor;
-  return loop_.now() < yields_until_;
+  const uint64_t before = std::exchange(key_uses_, count_key_uses());
+  const uint64_t others = std::max<uint64_t>(key_uses_ - before, 1) - 1;
+  const Instant now = loop_.now();
+  yields_until_ = std::min(std::max(yields_until_, now) + others * kYieldForUse, now + kYieldMax);
+  return now < yields_until_;
 }
 
 void IndexMaintenance::on_step_reply(Name name, std::string_view reply) {

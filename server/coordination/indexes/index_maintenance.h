@@ -47,6 +47,7 @@ class IndexMaintenance : DataPlanePart {
   void start_queued_task_steps();
   void run_task_step(Name name);
   Duration count_step_and_choose_pause(Duration step_time);
+  uint64_t count_key_uses() const;
   bool other_commands_ran_recently();
   void on_step_reply(Name name, std::string_view reply);
   void publish_index_terms(Name name, KeyspaceId keyspace, std::vector<std::string> keys, std::string next);
@@ -61,7 +62,8 @@ class IndexMaintenance : DataPlanePart {
   FeedPublisher feeds_{*this, ranges_, range_router_};
   std::array<std::deque<Name>, kKinds> queued_;  // The tasks that wait to run.
   std::array<size_t, kKinds> running_{};
-  uint64_t publications_ = 0, evaluations_ = 0;
+  uint64_t publications_ = 0;
+  uint64_t key_uses_ = 0;     // What count_key_uses() returned at the last step of a pass.
   uint64_t pass_steps_ = 0;   // The steps of all passes since the newest one began.
   Instant yields_until_ = 0;  // Until then a pass takes short steps, and rests between them.
 };

@@ -26,6 +26,8 @@
 namespace cairn::server {
 namespace {
 constexpr Duration kLabelsAskedFor = 10 * kSecond;
+// FT.CREATE waits this long for the build. Some clients give up on a command after one second.
+constexpr Duration kBuildAwaitedFor = 600 * kMillisecond;
 
 bool is_user_defined_index(const IndexRecord::Index& index) { return !index.definition.of_labels(); }
 
@@ -122,13 +124,24 @@ void SearchCommandRunner::execute(const CommandCall& call, bool is_metadata_curr
   name.starts_with("FT.EXPLAIN") ? explain(call, *index) : start_query(call, *index);
 }
 
-// With a UNIQUE field, the reply waits until all ranges enforce the constraint.
+// With a UNIQUE field, the reply waits until all ranges enforce the constraint. It also waits for a short build.
+// Applications load their documents right after FT.CREATE. The build would then have to yield to that load and go
+// through all of it, and queries would scan meanwhile.
 void SearchCommandRunner::create_index(const CommandCall& call) {
   const Result<search::Definition> index = search::parse_definition(call.argv);
   if (!index) return deliver_error_later(call, index.error().message);
   if (call.place.database != 0) return deliver_error_later(call, "ERR Cannot create index on db != 0");
+  const auto build_has_ended = [this, place = call.place, name = index->name] {
+    const Index* made = index_record_of(place).find(name);
+    return made == nullptr || made->percent == IndexRecord::kBuilt || !made->failure.empty();
+  };
+  auto await_build = [this, build_has_ended, deadline = loop_.now() + kBuildAwaitedFor,
+                      deliver = reply_callback(call)](std::string_view reply) {
+    if (reply.starts_with('-')) return deliver(reply);
+    loop_.poll_until(deadline, build_has_ended, [deliver, text = std::string(reply)] { deliver(text); });
+  };
   submit_index_change({.kind = Request::Kind::kCreateIndex, .slot = call.place.keyspace.value, .text = index->encode()},
-                      reply_callback(call), index->scope == search::Scope::kGlobal);
+                      std::move(await_build), index->scope == search::Scope::kGlobal);
 }
 
 void SearchCommandRunner::drop_index(const CommandCall& call, const Index& index) {

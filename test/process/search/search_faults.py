@@ -1,4 +1,5 @@
 """Checks of run_search.py: no answer is partial while ranges change and nodes die."""
+import concurrent.futures
 import itertools
 import random
 
@@ -132,8 +133,8 @@ def backfill(shared, count):
 
     while True:
         keyspace.load({"b:%d" % i: {"t": "t%d" % (i % 20), "n": i % 19} for i in range(loaded, count)})
-        for scope in scopes:
-            keyspace.create(scope, scope, "b:", SCHEMA, settle=False)
+        with concurrent.futures.ThreadPoolExecutor() as pool:  # Each FT.CREATE waits a moment for its build.
+            list(pool.map(lambda scope: keyspace.create(scope, scope, "b:", SCHEMA, settle=False), scopes))
         if len(keyspace.jobs(True)) >= len(scopes) and all(index["state"] == "building" for index in listed().values()):
             break
         expect(count < 100_000, "the backfills of %d documents are not among the jobs" % count)

@@ -283,9 +283,9 @@ TEST_CASE_METHOD(Indexed, "a backfill takes short steps only beside clients, and
   REQUIRE(last_reply(session, {{"FT.DROPINDEX", "i"}}) == "+OK\r\n");
   h.run_for(3 * kSecond);
   const uint64_t before = all_steps();
-  REQUIRE(last_reply(session, {{"FT.CREATE", "i", "PREFIX", "1", "d", "SCHEMA", "n", "NUMERIC"}}) == "+OK\r\n");
+  send(client(*nodes.at(0)), {{"FT.CREATE", "i", "PREFIX", "1", "d", "SCHEMA", "n", "NUMERIC"}});
   for (int i = 0; i < 300; ++i) {
-    pipeline(session, Commands(5, {"GET", "{a}other"}));
+    pipeline(session, Commands(20, {"GET", "{a}other"}));
     h.run_for(kMillisecond);
   }
   h.run_for(3 * kSecond);
