@@ -15,12 +15,24 @@ struct Candidates {
   std::string next;
   uint64_t work = 0;     // The cost of finding them, in units of a WorkBudget.
   bool by_scan = false;  // The candidates were found by a scan, without the index.
+
+  enum class Verdict : uint8_t { kMayMatch, kHit, kHitBehindCutoff };
+  // What the postings prove about each of the first positions. All others may match.
+  std::vector<Verdict> verdicts = {};
+};
+
+// Asks for Candidates::verdicts, which costs a further seek. Requires: search::is_decided_by_terms() of the query.
+struct Proof {
+  uint64_t rows_max = 0;  // The proof is given up if a list that it needs has this many postings.
+  // An interval of terms. A hit that has none of them is kHitBehindCutoff.
+  std::optional<search::Lookup> before_cutoff = {};
 };
 
 struct Wanted {
   ValueType type = ValueType::kHash;
   const search::Definition* index = nullptr;  // Null: all keys of the type are read.
   const search::Lookup* lookup = nullptr;
+  std::optional<Proof> proof = {};
 };
 
 // Finds the next batch of keys that may match, from `from` towards `to`, which both lie in the range. An empty `to` is

@@ -16,7 +16,15 @@ namespace {
 constexpr size_t kKeyspaceBytes = 5;
 constexpr std::string_view kEndOfTerm("\0\1", 2);
 constexpr char kIndexKind = static_cast<char>(sharding::RowKind::kIndex);
+constexpr char kHeadWithDoubts = 'J';
+constexpr uint64_t kDoubtStepMs = 1U << 16;
 }  // namespace
+
+std::string doubt_term(uint64_t from_ms) {
+  std::string term("\xF3");
+  put_big_u64(term, from_ms / kDoubtStepMs);
+  return term;
+}
 
 std::string make_index_row_prefix(std::string_view key_prefix, Part part) {
   constexpr size_t kUsualRest = 64;
@@ -55,6 +63,14 @@ std::string user_key_from_row_prefix(std::string_view key_prefix) {
   // The call fails because the prefix has no row kind, but it has set `name` by then.
   (void)sharding::user_key_of_meta_row(key_prefix, name);
   return name;
+}
+
+std::string_view user_key_at_position(std::string_view position, std::string& buffer) {
+  constexpr size_t kSlotAndHashBytes = 2 + 4;
+  const std::string_view escaped =
+      position.substr(kSlotAndHashBytes, position.size() - kSlotAndHashBytes - kEndOfTerm.size());
+  if (!escaped.contains('\0')) return escaped;
+  return buffer = user_key_from_row_prefix(row_key_at_position({}, position));
 }
 
 std::string_view strip_keyspace_prefix(std::string_view key_prefix) {
@@ -108,7 +124,8 @@ std::string_view key_position_from_posting(std::string_view posting_suffix) {
 }
 
 std::string Head::encode() const {
-  std::string row(1, kIndexKind);  // No meta row begins with this byte.
+  std::string row(1, doubts_from != 0 ? kHeadWithDoubts : kIndexKind);  // No meta row begins with either byte.
+  if (doubts_from != 0) put_varint(row, doubts_from);
   put_varint(row, built);
   put_varint(row, version);
   return row += cursor;
@@ -117,7 +134,8 @@ std::string Head::encode() const {
 Head Head::decode(std::string_view row) {
   if (row.empty()) return {};
   Decoder in(row.substr(1));
-  return {static_cast<uint32_t>(in.varint()), in.varint(), std::string(in.rest())};
+  const auto doubts_from = static_cast<uint32_t>(row.front() == kHeadWithDoubts ? in.varint() : 0);
+  return {static_cast<uint32_t>(in.varint()), in.varint(), std::string(in.rest()), doubts_from};
 }
 
 }  // namespace cairn::server::indexing

@@ -27,6 +27,10 @@ inline constexpr std::string_view kLargeTerm = "\xF2";
 // This follows all positions in a segment's list of stale keys, once the segment has had a posting of kLargeTerm.
 // Queries read that list anyway, so they need no further seek in the segments without such documents.
 inline constexpr std::string_view kHasLargeMark = "\xFF";
+// In a local index, a query counts hits by their postings alone. A document whose postings may be wrong from some time
+// on, such as its expiry, has this further term, and is read from then on. The time is rounded down to about a minute,
+// or each renewal of a TTL would move a posting.
+std::string doubt_term(uint64_t from_ms);
 
 // A global index fails with this text and a key, if a document that it is to take exceeds a limit.
 inline constexpr std::string_view kTooLargeFailure = "a global index cannot take the document ";
@@ -55,6 +59,8 @@ inline constexpr std::string_view kTermKey = "\x01term:";
 std::optional<uint32_t> index_id_of_row(std::string_view row_key);
 
 std::string user_key_from_row_prefix(std::string_view key_prefix);
+// The result points into `position` or `buffer`. Requires: the keyspace is not ordered.
+std::string_view user_key_at_position(std::string_view position, std::string& buffer);
 std::string_view strip_keyspace_prefix(std::string_view key_prefix);
 std::string first_key_position_in_slot(uint32_t slot);
 uint32_t slot_of_key_position(std::string_view position);
@@ -92,7 +98,10 @@ struct Head {
   uint32_t built = 0;    // The indexes up to this id have all their rows.
   uint64_t version = 0;  // The version of the catalog for which the present pass runs.
   std::string cursor;    // Where the pass continues: a position, with the rest of a row key. Empty: the pass has ended.
+  // The indexes from this id on have all their doubt_term() postings. 0: none does, as an earlier release built them.
+  uint32_t doubts_from = 0;
 
+  bool knows_doubts_of(uint32_t index) const { return doubts_from != 0 && index >= doubts_from; }
   std::string encode() const;
   static Head decode(std::string_view row);  // Pass an empty string if the row is absent.
 };

@@ -50,8 +50,12 @@ class IndexMaintainer {
     const RowResult row = rows_.get(segment.rows(Part::kHead));
     if (row.state == RowState::kNeedsRows) return complete_ = false;
     Head head = Head::decode(row.value);
-    if (head.version != rows_.catalog->version)
-      head = {head.built, rows_.catalog->version, first_key_position_in_slot(segment.first_slot())};
+    if (head.version != rows_.catalog->version) {
+      head.version = rows_.catalog->version;
+      head.cursor = first_key_position_in_slot(segment.first_slot());
+      // From this level on every leader writes doubt terms, and the pass gives them to the documents of new indexes.
+      if (head.doubts_from == 0 && rows_.level >= kIndexRepairsLevel) head.doubts_from = head.built + 1;
+    }
     if (head.cursor.empty()) return true;
     if (rows_seen_ >= kRowsOfPassStep || keys_left_ == 0) return false;
     std::vector<std::string> keys;
@@ -75,7 +79,6 @@ class IndexMaintainer {
     const bool all_stale = list(segment.rows(Part::kStale), "", stale);
     for (const std::string& position : stale) {
       if (has_written_enough()) return false;
-      rows_.remove(segment.rows(Part::kStale) + position);
       refresh(row_key_at_position(ctx_.keyspace, position), segment);
     }
     if (!all_stale || !complete_) return false;
@@ -193,8 +196,13 @@ class IndexMaintainer {
     if (waits) ask_to_publish(document, unpublished);
     // If a key must wait, the next step also revisits all keys after it.
     if (built == UINT32_MAX || step_.keys.empty()) {
-      if (!entries.update_local_postings(segment, start_, built))
-        rows_.put(segment.rows(Part::kStale).append(strip_keyspace_prefix(key_prefix)), {});
+      // The mark goes after the postings have changed, because a query may see a part of a large log entry.
+      const std::string stale_mark = segment.rows(Part::kStale).append(strip_keyspace_prefix(key_prefix));
+      if (!entries.update_local_postings(segment, start_, built)) {
+        rows_.put(stale_mark, {});
+      } else if (built == UINT32_MAX) {
+        rows_.remove(stale_mark);
+      }
       if (unpublished.terms > 0) queue_key_for_global_indexing(rows_, segment, strip_keyspace_prefix(key_prefix));
     }
     complete_ = complete_ && entries.complete();

@@ -1,6 +1,7 @@
 #include "server/commands/index/query_pages.h"
 
 #include <algorithm>
+#include <map>
 
 #include "base/fields.h"
 #include "server/commands/index/candidates.h"
@@ -21,6 +22,10 @@ namespace {
 constexpr uint64_t kQueryPageWork = 8192;  // A page ends after this many units of a WorkBudget.
 constexpr uint64_t kWorkOfLastDocument = 4096, kWorkOfPackedLookup = 4;
 constexpr size_t kQueryPageBytes = 1U << 20;
+// A proof of hits costs a seek, so it is asked for only if the last batch had this many candidates.
+constexpr size_t kCandidatesWorthProof = 2;
+constexpr uint64_t kProofRowsMin = 16, kProofRowsMax = 1024;
+constexpr size_t kPostponedHitsMax = 128;  // With a higher LIMIT, the hits would seldom fit into a page.
 constexpr size_t kQuestionsKept = 8;
 constexpr std::string_view kUnreadableQuestion = "ERR internal error: a range could not read the query";
 
@@ -51,11 +56,15 @@ class PageWalk {
            search::PageContent content = search::PageContent::kRows)
       : ctx_(ctx), question_(question), maker_(question.page_maker(hint, content)), deletes_(deletes) {}
 
-  // Returns false if NearestFilter has guessed the distance bound wrongly. The page must then be built again.
+  // Returns false if a guess was wrong: the distance bound of NearestFilter, or that the best hits can be read last.
+  // The page must then be built again.
   bool walk(std::string_view from, std::string_view to, bool may_guess) {
-    if (auto filter = NearestFilter::create_if_applicable(ctx_, question_, *maker_, may_guess))
+    const bool is_first = from == first_key_position_in_slot(ctx_.rows.range->first_slot);
+    if (auto filter = NearestFilter::create_if_applicable(ctx_, question_, *maker_, may_guess && is_first))
       nearest_.emplace(*filter);
+    postpones_ = may_guess && counting_.order == Order::kByKey && counting_.rows <= kPostponedHitsMax;
     walk_candidates(from, to);
+    if (!read_best_hits() && complete_ && !ctx_.rows.work.exceeded()) return false;
     return !complete_ || ctx_.rows.work.exceeded() || !nearest_ || !nearest_->has_guessed_wrongly();
   }
 
@@ -64,6 +73,7 @@ class PageWalk {
     maker_ = question_.page_maker(hint, content);
     page_ = {};
     work_ = 0;
+    best_hits_.clear();
   }
 
   void read_keys(Argv keys) {
@@ -86,11 +96,15 @@ class PageWalk {
  private:
   // What became of a candidate.
   enum class Reading : uint8_t { kDone, kPutOff };
+  using Order = search::HitCounting::Order;
+  using Verdict = Candidates::Verdict;
 
   void walk_candidates(std::string_view from, std::string_view to) {
-    const Wanted wanted{indexed_key_type(question_.index()), question_.by_scan() ? nullptr : &question_.index(),
-                        &question_.lookup()};
+    Wanted wanted{indexed_key_type(question_.index()), question_.by_scan() ? nullptr : &question_.index(),
+                  &question_.lookup()};
+    size_t expected = kProofRowsMax / 4;
     for (page_.next = from; page_.next < to && !full();) {
+      wanted.proof = proof_for(expected);
       std::optional<Candidates> found = nearest_ ? nearest_->find_nearest_candidates(wanted, page_.next, to)
                                                  : find_candidates(ctx_, wanted, page_.next, to);
       if (!found) {
@@ -98,9 +112,11 @@ class PageWalk {
         return;
       }
       page_.by_scan = page_.by_scan || found->by_scan;
-      for (const std::string& position : found->positions) {
+      expected = found->positions.size();
+      for (size_t at = 0; at < found->positions.size(); ++at) {
+        const std::string& position = found->positions[at];
         if (!nearest_) {
-          read(row_key_at_position(ctx_.keyspace, position));
+          take(position, at < found->verdicts.size() ? found->verdicts[at] : Verdict::kMayMatch);
         } else if (read_if_near(position, complete_ && position > from) == Reading::kPutOff) {
           page_.next = position;
           return;
@@ -112,6 +128,47 @@ class PageWalk {
       work_ += found->work;
       page_.next = std::move(found->next);
     }
+  }
+
+  // The lists of a proof must not cost more than reading the `expected` number of candidates.
+  std::optional<Proof> proof_for(size_t expected) const {
+    if (counting_.order == Order::kUnknown || expected < kCandidatesWorthProof) return std::nullopt;
+    Proof proof{std::clamp<uint64_t>(2 * expected, kProofRowsMin, kProofRowsMax)};
+    if (counting_.order == Order::kByKey) return proof;
+    proof.before_cutoff = maker_->terms_within_limit();
+    return proof.before_cutoff ? std::optional(std::move(proof)) : std::nullopt;
+  }
+
+  void take(const std::string& position, Verdict verdict) {
+    if (verdict == Verdict::kHit && counting_.order == Order::kByKey) {
+      const std::string_view key = user_key_at_position(position, key_buffer_);
+      if (!maker_->is_key_within_limit(key)) return maker_->count_hits_beyond_limit(1);
+      if (postpones_) return keep_if_among_best(key, position);
+    }
+    verdict == Verdict::kHitBehindCutoff ? maker_->count_hits_beyond_limit(1)
+                                         : read(row_key_at_position(ctx_.keyspace, position));
+  }
+
+  // Candidates come in the order of their slots, so most hits that are the best so far would be read in vain.
+  void keep_if_among_best(std::string_view key, const std::string& position) {
+    if (best_hits_.size() == counting_.rows) {
+      maker_->count_hits_beyond_limit(1);
+      if (key > best_hits_.rbegin()->first) return;
+      best_hits_.erase(std::prev(best_hits_.end()));
+    }
+    best_hits_.emplace(key, position);
+  }
+
+  // Returns false if the hits are too much for one page, or if one has changed since its postings came from the disk.
+  // The hits that it has displaced are only counted, so the page could not fill its place.
+  bool read_best_hits() {
+    const uint64_t wanted_hits = maker_->hits() + best_hits_.size();
+    work_ = 0;
+    for (const auto& [key, position] : best_hits_) {
+      if (full()) return false;
+      read(row_key_at_position(ctx_.keyspace, position));
+    }
+    return maker_->hits() == wanted_hits;
   }
 
   // Background threads cannot use packed vectors, so a page that uses them ends before it would leave the event loop.
@@ -176,6 +233,10 @@ class PageWalk {
   const search::SearchRequest& question_;
   std::unique_ptr<search::SearchPageBuilder> maker_;
   const bool deletes_;
+  const search::HitCounting counting_ = deletes_ ? search::HitCounting() : question_.counting();
+  bool postpones_ = false;
+  std::map<std::string, std::string> best_hits_;  // The position of each key that is read at the end of the page.
+  std::string key_buffer_;
   const size_t rows_written_before_ = ctx_.rows.written().count;
   std::optional<NearestFilter> nearest_;
   QueryPage page_;
@@ -191,7 +252,7 @@ EvalStatus evaluate_query_page(EvalContext& ctx, Argv argv) {
   if (!ctx.rows.range->contains_slot(slot_of_key_position(argv[3]))) return fail(ctx, kRangeReshaped);
   const std::string to = std::min(std::string(argv[4]), first_key_position_in_slot(ctx.rows.range->last_slot + 1));
   PageWalk walk(ctx, *question, argv[2], kDeletes, kContent);
-  if (!walk.walk(argv[3], to, argv[3] == first_key_position_in_slot(ctx.rows.range->first_slot))) {
+  if (!walk.walk(argv[3], to, true)) {
     walk.start_over(argv[2], kContent);
     (void)walk.walk(argv[3], to, false);
   }

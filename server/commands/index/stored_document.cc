@@ -197,9 +197,18 @@ std::vector<std::string> StoredDocument::label_terms() {
   return terms;
 }
 
+// The term does not depend on the cluster's level. A new leader may not know the level yet, and would leave out a term
+// that the segment's head promises. The previous release keeps or removes it like any term that no query asks for.
+std::string StoredDocument::doubt_apart_from_values(const search::Definition& index) {
+  if (index.scope != search::Scope::kLocal) return {};
+  if (meta_.first_due.ms != 0 || !passes_filter(index).has_value()) return doubt_term(0);
+  return meta_.due_ms() != 0 ? doubt_term(meta_.due_ms()) : "";
+}
+
 std::optional<uint64_t> StoredDocument::hash_indexed_content(const search::Definition& index) {
   if (!belongs_to(index)) return std::nullopt;
   std::string summary(1, meta_.first_due.ms != 0 ? '\1' : '\0');
+  summary += doubt_apart_from_values(index);
   const auto add = [&](std::string_view value) {
     if (!ctx_.rows.work.spend(WorkBudget::of_scanned(value.size()))) record_read_failure(EvalStatus::kNeedsRows);
     put_u8(summary, 'v');
@@ -246,6 +255,9 @@ search::DocumentTerms StoredDocument::compute_index_terms(const search::Definiti
   }
   found.terms.emplace_back(found.failure.empty() ? kTakenTerm : kLeftOutTerm);
   if (meta_.first_due.ms != 0 || !found.excess.empty()) sort_and_deduplicate_terms(found.terms);
+  const bool is_irregular = index.scope == search::Scope::kLocal && !(found.failure.empty() && found.excess.empty());
+  if (std::string doubt = is_irregular ? doubt_term(0) : doubt_apart_from_values(index); !doubt.empty())
+    found.terms.push_back(std::move(doubt));
   return found;
 }
 

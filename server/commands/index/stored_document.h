@@ -61,6 +61,8 @@ class StoredDocument final : public search::Document {
   void read_meta();
   void record_read_failure(Answered answered);
   std::vector<std::string> label_terms();
+  // Returns the doubt_term() that the key's expiries or the FILTER call for, or an empty string.
+  std::string doubt_apart_from_values(const search::Definition& index);
 
   const std::string key_prefix_, key_;
   std::string no_reply_;

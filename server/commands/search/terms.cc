@@ -13,8 +13,7 @@ namespace cairn::server::search {
 namespace {
 
 constexpr char kValueMark = 1;  // This byte follows the field number in a term. The term for a missing field lacks it.
-constexpr size_t kUncutTermBytes = 256;
-constexpr int kCellBits = 26;                            // The bits of each coordinate in a geo score.
+constexpr int kCellBits = 26;   // The bits of each coordinate in a geo score.
 constexpr GeoPoint kLastPoint{179.9999999, 85.0511287};  // The very edges of the map have scores beyond all cells.
 
 uint64_t geohash_cell_of(GeoPoint point) {
@@ -102,12 +101,12 @@ std::string term_for_missing_field(size_t field) { return {static_cast<char>(fie
 
 std::string word_or_tag_term(size_t field, std::string_view piece) {
   std::string term{static_cast<char>(field), kValueMark};
-  term.append(piece.substr(0, kUncutTermBytes - 2));
-  if (piece.size() <= kUncutTermBytes - 2) return term;
+  term.append(piece.substr(0, kUncutPieceBytes));
+  if (piece.size() <= kUncutPieceBytes) return term;
   // UNIQUE trusts this hash, so nobody may be able to make two values with the same.
   unsigned char hash[SHA256_DIGEST_LENGTH];
   SHA256(reinterpret_cast<const unsigned char*>(piece.data()), piece.size(), hash);
-  term.append(reinterpret_cast<const char*>(hash), kTermBytesMax - kUncutTermBytes);
+  term.append(reinterpret_cast<const char*>(hash), kTermBytesMax - term.size());
   return term;
 }
 
@@ -118,7 +117,7 @@ std::string number_term(size_t field, double number) {
 }
 
 Lookup lookup_for_prefix(size_t field, std::string_view prefix) {
-  const std::string from = word_or_tag_term(field, prefix.substr(0, kUncutTermBytes - 2));
+  const std::string from = word_or_tag_term(field, prefix.substr(0, kUncutPieceBytes));
   return {Lookup::Kind::kInterval, from, first_string_after_prefix(from)};
 }
 

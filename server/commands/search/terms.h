@@ -9,8 +9,9 @@
 
 namespace cairn::server::search {
 
-inline constexpr size_t kTermsMax = 10'000;   // A document with more terms gets no postings for them.
-inline constexpr size_t kTermBytesMax = 272;  // A longer term is cut, and ends with a hash of the whole.
+inline constexpr size_t kTermsMax = 10'000;      // A document with more terms gets no postings for them.
+inline constexpr size_t kTermBytesMax = 272;     // A longer term is cut, and ends with a hash of the whole.
+inline constexpr size_t kUncutPieceBytes = 254;  // A term has this many bytes of its tag or word.
 
 // A term begins with the number of its field as one byte. The order of the bytes is that of the values.
 struct DocumentTerms {

@@ -159,6 +159,14 @@ double Gathering::first_sort_key_cutoff() const {
                   rows_.size() < stage_.to ? kInfinity : number_at_front(rows_.rbegin()->first));
 }
 
+std::optional<double> Gathering::number_at_cutoff() const {
+  std::string rank = !rows_.empty() && rows_.size() == stage_.to ? rows_.rbegin()->first : hint_;
+  if (stage_.by.front().descending)
+    for (char& byte : rank) byte = static_cast<char>(~byte);
+  if (rank.size() <= sizeof(double) || rank[0] != static_cast<char>(Value::Kind::kNumber)) return std::nullopt;
+  return decode_sortable_double(&rank[1]);
+}
+
 RankedRows Gathering::take_final_rows() {
   for (; !groups_.empty(); groups_.erase(groups_.begin())) {
     const auto& [values, reductions] = *groups_.begin();

@@ -23,12 +23,16 @@ class Gathering {
   void keep_key(std::string_view key) {
     insert_and_evict_worst(rank_, std::string(key));
   }  // Keeps it in the place of the row.
+  void count_rows_beyond_limit(uint64_t rows) { passed_ += rows; }
+  bool is_rank_within_limit(std::string_view rank) const;
 
   std::string encode_partial_result() const;
   bool merge_partial_result(std::string_view page);  // False: the page is corrupt.
   std::string cutoff_rank() const;                   // No row with this rank or a higher one can enter. Empty: any can.
   // No row can enter whose first sort key is a number above this. Requires: that key is ascending.
   double first_sort_key_cutoff() const;
+  // The first sort key of the last row that can enter, if that is a number. It may be descending.
+  std::optional<double> number_at_cutoff() const;
   size_t bytes() const { return bytes_; }
   // The number of rows or groups before LIMIT cuts them.
   uint64_t total() const { return stage_.groups ? groups_.size() : passed_; }
@@ -38,7 +42,6 @@ class Gathering {
  private:
   using Group = std::vector<std::unique_ptr<ReducerState>>;
 
-  bool is_rank_within_limit(std::string_view rank) const;
   void insert_and_evict_worst(std::string_view rank, std::string encoded);
   Group& find_or_create_group(std::string_view values);
   void add_to_groups(const Row& row, std::string_view order, Work& work);

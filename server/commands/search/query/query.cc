@@ -71,6 +71,19 @@ Lookup lookup_for_clause(const Definition& index, const Clause& query) {
   }
 }
 
+bool is_decided_by_terms(const Clause& query) {
+  using enum Clause::Kind;
+  switch (query.kind) {
+    case kEach:
+    case kEither: return std::ranges::all_of(query.parts, &is_decided_by_terms);
+    case kMissing:
+    case kExact:
+    case kNumbers: return true;
+    case kPrefix: return query.text.size() <= kUncutPieceBytes;
+    default: return false;
+  }
+}
+
 void explain_clause(const Definition& index, const Clause& clause, size_t depth, std::string& out) {
   using enum Clause::Kind;
   constexpr std::string_view kNames[] = {"AND",    "OR",    "NOT",    "MISSING", "EQUALS", "PREFIX",

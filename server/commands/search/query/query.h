@@ -57,6 +57,8 @@ struct QueryOptions {
 
 Query parse_query(const Definition& index, std::string_view text, const QueryOptions& options, Failure& failure);
 Lookup lookup_for_clause(const Definition& index, const Clause& query);
+// Whether a document that has the terms of lookup_for_clause() certainly matches.
+bool is_decided_by_terms(const Clause& query);
 void explain_clause(const Definition& index, const Clause& clause, size_t depth, std::string& out);
 
 }  // namespace cairn::server::search

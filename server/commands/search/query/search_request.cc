@@ -15,11 +15,31 @@ namespace {
 constexpr size_t kSkippedHitsMin = 32;  // Reading fewer skipped hits costs less than a second round trip to the ranges.
 constexpr std::string_view kGathersTooMuch = "ERR the query would gather more than 268435456 bytes; ask for less";
 
+// Returns the indexed NUMERIC field by which the first stage sorts first, if there is one.
+std::optional<size_t> numeric_sort_field(const Definition& index, const Plan& plan) {
+  const std::vector<SortKey>& by = plan.stages[0].by;
+  const auto source = by.empty() ? plan.sources.end() : std::ranges::find(plan.sources, by[0].slot, &Source::slot);
+  const bool is_number = source != plan.sources.end() && source->kind == Source::Kind::kNumber;
+  return is_number && !index.fields[*source->field].no_index ? source->field : std::nullopt;
+}
+
+// A global index is left out, because its postings stay as they were when it cannot take a document.
+HitCounting counting_of(const Definition& index, const Plan& plan) {
+  const Stage& first = plan.stages[0];
+  if (index.scope != Scope::kLocal || plan.keys || plan.nearest || first.groups || !first.steps.empty() ||
+      first.to == Stage::kAll || !is_decided_by_terms(plan.query))
+    return {};
+  if (first.by.empty() || first.to == 0) return {HitCounting::Order::kByKey, first.to};
+  return numeric_sort_field(index, plan) ? HitCounting{HitCounting::Order::kByNumber, first.to} : HitCounting{};
+}
+
 class PlanPageMaker final : public SearchPageBuilder {
  public:
-  PlanPageMaker(const Definition& index, const Plan& plan, std::string_view hint, PageContent content)
+  PlanPageMaker(const Definition& index, const Plan& plan, const Lookup& lookup, std::string_view hint,
+                PageContent content)
       : index_(index),
         plan_(plan),
+        lookup_(lookup),
         content_(content),
         judge_(index, plan.query),
         gathering_(plan.stages[0], hint),
@@ -51,6 +71,29 @@ class PlanPageMaker final : public SearchPageBuilder {
   Result<std::string> finish() override {
     if (!failure_.empty()) return Error{ErrorCode::kInvalidArgument, failure_};
     return gathering_.encode_partial_result();
+  }
+
+  uint64_t hits() const override { return gathering_.total(); }
+  void count_hits_beyond_limit(uint64_t hits) override { gathering_.count_rows_beyond_limit(hits); }
+  bool is_key_within_limit(std::string_view key) const override { return gathering_.is_rank_within_limit(key); }
+
+  // The interval includes the number at the cutoff, because keys decide between equal numbers.
+  std::optional<Lookup> terms_within_limit() const override {
+    const std::optional<double> cutoff = gathering_.number_at_cutoff();
+    if (!cutoff) return std::nullopt;
+    const size_t field = *numeric_sort_field(index_, plan_);
+    Lookup terms = lookup_for_prefix(field, {});
+    // A query for an interval of the same field would otherwise read the postings of all numbers before its own. A JSON
+    // document may match by one number, and be sorted by another.
+    for (const Lookup& part : lookup_.kind == Lookup::Kind::kEach ? std::span(lookup_.parts) : std::span(&lookup_, 1)) {
+      if (!index_.on_json && part.kind == Lookup::Kind::kInterval && part.from[0] == terms.from[0]) terms = part;
+    }
+    if (plan_.stages[0].by[0].descending) {
+      terms.from = number_term(field, *cutoff);
+    } else {
+      terms.to = number_term(field, *cutoff) + '\0';
+    }
+    return terms;
   }
 
  private:
@@ -139,6 +182,7 @@ class PlanPageMaker final : public SearchPageBuilder {
 
   const Definition& index_;
   const Plan& plan_;
+  const Lookup& lookup_;
   const PageContent content_;
   QueryMatcher judge_;
   Gathering gathering_;
@@ -245,12 +289,16 @@ class PlanReplyMaker final : public SearchReplyBuilder {
 class PlannedQuestion final : public SearchRequest {
  public:
   PlannedQuestion(const Definition& index, Plan plan)
-      : index_(index), plan_(std::move(plan)), lookup_(lookup_for_clause(index, plan_.query)) {}
+      : index_(index),
+        plan_(std::move(plan)),
+        lookup_(lookup_for_clause(index, plan_.query)),
+        counting_(counting_of(index, plan_)) {}
 
   const Definition& index() const override { return index_; }
   const Lookup& lookup() const override { return lookup_; }
   const std::optional<std::vector<std::string>>& keys() const override { return plan_.keys; }
   Neighbours neighbours() const override { return {plan_.nearest.get(), plan_.stages[0].to}; }
+  HitCounting counting() const override { return counting_; }
   bool by_scan() const override { return plan_.by_scan; }
   uint64_t timeout_ms() const override { return plan_.timeout_ms; }
   const std::optional<CursorOptions>& cursor() const override { return plan_.cursor; }
@@ -265,7 +313,7 @@ class PlannedQuestion final : public SearchRequest {
     return !first.groups && first.from >= kSkippedHitsMin && std::ranges::any_of(plan_.sources, is_content);
   }
   std::unique_ptr<SearchPageBuilder> page_maker(std::string_view hint, PageContent content) const override {
-    return std::make_unique<PlanPageMaker>(index_, plan_, hint, content);
+    return std::make_unique<PlanPageMaker>(index_, plan_, lookup_, hint, content);
   }
   std::unique_ptr<SearchReplyBuilder> reply_maker() const override { return std::make_unique<PlanReplyMaker>(plan_); }
 
@@ -273,6 +321,7 @@ class PlannedQuestion final : public SearchRequest {
   const Definition index_;
   const Plan plan_;
   const Lookup lookup_;
+  const HitCounting counting_;
 };
 
 }  // namespace

@@ -26,6 +26,13 @@ struct Neighbours {
   size_t count = 0;
 };
 
+// Says how postings can tell that a hit lies beyond the LIMIT, so that it is counted and not read.
+struct HitCounting {
+  enum class Order : uint8_t { kUnknown, kByKey, kByNumber };
+  Order order = Order::kUnknown;  // kUnknown: they cannot, or they do not prove a match.
+  size_t rows = 0;                // The end of the LIMIT.
+};
+
 // With kRanks a page has only the rank and the key of each hit.
 enum class PageContent : uint8_t { kRows, kRanks };
 
@@ -39,6 +46,13 @@ class SearchPageBuilder {
   virtual size_t bytes() const = 0;     // Estimates the size of the page so far.
   virtual double farthest() const = 0;  // For KNN: no document at a greater distance can enter the reply.
   virtual Result<std::string> finish() = 0;
+
+  // The remaining functions require a HitCounting with a known order.
+  virtual uint64_t hits() const = 0;
+  virtual void count_hits_beyond_limit(uint64_t hits) = 0;
+  virtual bool is_key_within_limit(std::string_view key) const = 0;  // Requires: Order::kByKey.
+  // For Order::kByNumber: only a hit with a term in this interval can still enter the reply. None: any hit can.
+  virtual std::optional<Lookup> terms_within_limit() const = 0;
 };
 
 // Makes the reply of a search on the node of the connection. Pages come in any order, and the reply depends neither on
@@ -74,6 +88,7 @@ class SearchRequest {
   // Returns the keys that INKEYS names, each once.
   virtual const std::optional<std::vector<std::string>>& keys() const = 0;
   virtual Neighbours neighbours() const = 0;
+  virtual HitCounting counting() const = 0;
   virtual bool by_scan() const = 0;
   virtual uint64_t timeout_ms() const = 0;  // 0: there is no timeout.
   virtual const std::optional<CursorOptions>& cursor() const = 0;
