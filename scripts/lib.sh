@@ -51,7 +51,7 @@ DEEP_PACKAGES=(
 )
 # shellcheck disable=SC2034
 # What scripts/bench compares with, and counts instructions with.
-BENCH_PACKAGES=(python3 python3-numpy git redis-server redis-tools etcd-server etcd-client librocksdb-dev libleveldb-dev rocksdb-tools fio valgrind)
+BENCH_PACKAGES=(python3 python3-numpy git redis-server redis-tools redis-redisearch etcd-server etcd-client librocksdb-dev libleveldb-dev rocksdb-tools fio valgrind)
 
 say() { printf '%s\n' "$*"; }
 die() { printf '%s: %s\n' "${0##*/}" "$*" >&2; exit 1; }

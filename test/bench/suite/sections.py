@@ -54,6 +54,7 @@ FEATURES = {
     "quorum-reads": Section(three_nodes.quorum_reads, rounds=5, seconds=0.5),
     "indexes": Section(indexes.indexes, rounds=3, seconds=1, keys=200_000),
     "json-indexes": Section(indexes.json_indexes, rounds=3, seconds=1, keys=20_000),
+    "search": Section(indexes.search, REDIS_7, rounds=5, keys=100_000),
     "vectors": Section(indexes.vectors, rounds=5, keys=100_000),
     "users": Section(security.users, rounds=5, seconds=1),
     "tls": Section(security.tls, rounds=3, seconds=3),

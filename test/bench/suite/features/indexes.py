@@ -1,17 +1,19 @@
-"""What secondary indexes cost, on three nodes."""
+"""What secondary indexes cost, on three nodes, and on one beside RediSearch."""
 import functools
 import os
 import time
 from typing import Any, Callable, Sequence
 
 from harness.cluster import cpu_seconds, expect, wait_for
+from harness.resp import Client
 
-from ..clients import R, ask, pipe
+from ..clients import R, ask, checked, milliseconds, pipe, seconds
 from ..load_tool import LoadTool
 from ..loads import BILLION, Load
 from ..processes import wait_quiet
-from ..results import Cell, Figures
+from ..results import CAIRN, REDIS_7, Cell, Figures
 from ..run import Run
+from ..servers import RedisTarget
 
 SCHEMA = ("SCHEMA", "mail", "TAG", "team", "TAG", "age", "NUMERIC")
 SCOPES = {"local": (), "global": ("SCOPE", "GLOBAL"), "async": ("SCOPE", "GLOBAL", "ASYNC")}
@@ -19,6 +21,11 @@ GET = Load("GET", f"GET plain:{R}", may_miss=True)
 NOTE = "x" * 40
 HITS = 10
 DIMENSIONS, VECTOR_QUERIES, COMPARED_QUERIES = 384, 10, 3
+REDISEARCH = os.environ.get("REDISEARCH", "/usr/lib/redis/modules/redisearch.so")  # Debian's redis-redisearch puts it there.
+CITIES, PRICES, SEARCHES = 5, 10_000, 50
+# The first four match a fifth of the documents.
+FIRST_PAGES = {"a tag": ("@city:{c1}",), "a word": ("w1",), "an interval": ("@price:[2000 3999]",), "a tag, sorted": ("@city:{c1}", "SORTBY", "price"),
+               "a tag and a word": ("@city:{c1} w1",), "a rare tag": ("@team:{t7}",)}
 
 
 def fill(port: int, prefix: str, count: int) -> None:
@@ -108,6 +115,41 @@ def json_indexes(run: Run) -> None:
     # A number of JSON cannot begin with the zeros of the load's numbers.
     writes = {"json": f"JSON.SET json:{R} $ '{document(R, R, '1' + R)}'", "hash": f"HSET hash:{R} mail {R} team {R} age 1{R} name Ada note {NOTE}"}
     run.race("write of three indexed fields", [(target, Load(name, command, keys=BILLION)) for name, command in writes.items()])
+
+
+def search(run: Run) -> None:
+    """the first 10 of many hits on one node vs. RediSearch, and the time until an index is built"""
+    def create_shop(port: int, name: str) -> None:
+        ask(port, "FT.CREATE", name, "SCHEMA", "city", "TAG", "team", "TAG", "price", "NUMERIC", "SORTABLE", "title", "TEXT")
+
+    def fields(n: int) -> list[object]:
+        return ["city", f"c{n % CITIES}", "team", f"t{n // HITS}", "price", n * 7919 % PRICES, "title", f"item w{n // CITIES % CITIES} n{n % 1000}"]
+
+    def query_until_built(name: str) -> None:
+        wait_for(lambda: ask(cairn.port, "FT.SEARCH", name, "@team:{t7}") and is_built(cairn.port, name), "the index " + name, 300, 0.1)
+
+    def first_page(target: RedisTarget, query: Sequence[str]) -> Figures:
+        with Client(target.port, 600) as client:
+            before = cpu_seconds(*target.pids)
+            times = sorted(milliseconds(checked, client, "FT.SEARCH", "shop", *query, "LIMIT", 0, HITS) for _ in range(SEARCHES))
+            return {"processor_ms": 1000 * (cpu_seconds(*target.pids) - before) / SEARCHES, "p50_ms": times[SEARCHES // 2]}
+    cairn = run.servers.cairn(1)[0]
+    sides = {CAIRN: cairn}
+    creation = seconds(create_shop, cairn.port, "shop")
+    pipe(cairn.port, (["HSET", f"item:{n}", *fields(n)] for n in range(run.options.keys)))
+    run.record("an index before its documents", {"create_seconds": creation, "seconds_after_load": seconds(query_until_built, "shop")})
+    if REDIS_7 in run.programs.paths and os.path.exists(REDISEARCH):
+        peer = sides["RediSearch"] = run.servers.redis("--loadmodule", REDISEARCH)
+        create_shop(peer.port, "shop")
+        pipe(peer.port, (["FT.ADD", "shop", f"item:{n}", 1, "FIELDS", *fields(n)] for n in range(run.options.keys)))  # Version 1 does not follow HSET.
+    else:
+        run.programs.notes.append(f"RediSearch is left out: it needs redis-server and {REDISEARCH}")
+    wait_quiet(cairn.pids)
+    for name, query in FIRST_PAGES.items():
+        totals = {side: ask(target.port, "FT.SEARCH", "shop", *query)[0] for side, target in sides.items()}
+        expect(len(set(totals.values())) == 1, f"{name}: the numbers of hits differ: {totals}")
+        run.compare(f"{name}, {totals[CAIRN]:,} hits", {side: functools.partial(first_page, target, query) for side, target in sides.items()})
+    run.record("an index after its documents", {"seconds": seconds(create_shop, cairn.port, "later") + seconds(query_until_built, "later")})
 
 
 def vectors(run: Run) -> None:
