@@ -18,7 +18,7 @@ int charge_and_call_stock_function(lua_State* state) {
     if (lua_type(state, i) == LUA_TSTRING) steps += terms.steps_per_byte * lua_objlen(state, i);
   }
   spend(steps);
-  if (terms.prepare) terms.prepare(state);
+  if (terms.prepare && terms.prepare(state) == 1) return 0;
   const int results = function(state);
   if (results > 1) spend(2 * static_cast<uint64_t>(results));
   if (results == 1 && lua_type(state, -1) == LUA_TSTRING) spend_on_copy(lua_objlen(state, -1));

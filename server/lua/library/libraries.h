@@ -38,7 +38,8 @@ struct Borrowed {
   uint64_t steps = 0;           // The steps that a call costs beyond kStepsPerCall.
   uint64_t steps_per_byte = 0;  // The steps that each byte of its string arguments costs.
   uint64_t steps_per_argument = 1;
-  lua_CFunction prepare = nullptr;  // may check and replace the arguments
+  // May check and replace the arguments. If it returns 1, it has done the work, and the call returns nothing.
+  lua_CFunction prepare = nullptr;
 };
 // Copies `functions` from Lua's standard table `library` to the table at the top of the stack. They must have no
 // upvalues.

@@ -2,6 +2,8 @@
 // runs.
 #include <algorithm>
 #include <bit>
+#include <cmath>
+#include <vector>
 
 #include "server/lua/library/libraries.h"
 #include "server/lua/vm/read_only.h"
@@ -84,11 +86,71 @@ int compare_for_sort(lua_State* state) {
   return 1;
 }
 
-// Lua's quicksort can be led to take quadratic time. With a function to call, it can be stopped at each comparison.
-int charge_sort_and_default_comparator(lua_State* state) {
-  const auto length = static_cast<uint64_t>(std::clamp<int64_t>(table_argument_length(state), 0, 1 << 22));
+template <class T>
+using SortedValues = std::vector<T, MeteredAllocator<T>>;
+
+// False: some element is no number, or Lua's own algorithm would show in the result, as with NaN or with 0 beside -0.
+bool try_sort_numbers(lua_State* state, int length) {
+  SortedValues<double> numbers;
+  for (int i = 1; i <= length; ++i) {
+    spend(kStepsPerElement);
+    lua_rawgeti(state, 1, i);
+    const double number = lua_type(state, -1) == LUA_TNUMBER ? lua_tonumber(state, -1) : std::nan("");
+    lua_pop(state, 1);
+    if (std::isnan(number) || (number == 0 && std::signbit(number))) return false;
+    numbers.push_back(number);
+  }
+  std::ranges::sort(numbers, [](double left, double right) {
+    spend(2);
+    return left < right;
+  });
+  for (int i = 0; const double number : numbers) {
+    spend(kStepsPerElement);
+    lua_pushnumber(state, number);
+    lua_rawseti(state, 1, ++i);
+  }
+  return true;
+}
+
+// False: some element is no string. Lua compares by strcoll(), which is the order of bytes in the "C" locale.
+bool try_sort_strings(lua_State* state, int length) {
+  SortedValues<std::pair<std::string_view, int>> strings;
+  for (int i = 1; i <= length; ++i) {
+    spend(kStepsPerElement);
+    lua_rawgeti(state, 1, i);
+    const bool is_string = lua_type(state, -1) == LUA_TSTRING;
+    if (is_string) strings.emplace_back(string_at_stack_index(state, -1), i);
+    lua_pop(state, 1);
+    if (!is_string) return false;
+  }
+  std::ranges::sort(strings, [](const auto& left, const auto& right) {
+    spend(kStepsPerElement / 2 + std::min(left.first.size(), right.first.size()) / kCopiedBytesPerStep);
+    return left.first < right.first;
+  });
+  lua_createtable(state, length, 0);
+  for (int i = 0; const auto& [text, position] : strings) {
+    spend(kStepsPerElement);
+    lua_rawgeti(state, 1, position);
+    lua_rawseti(state, -2, ++i);
+  }
+  for (int i = 1; i <= length; ++i) {
+    spend(kStepsPerElement);
+    lua_rawgeti(state, -1, i);
+    lua_rawseti(state, 1, i);
+  }
+  return true;
+}
+
+// Lua's quicksort can be led to take quadratic time. With a function to call, it can be stopped at each comparison, but
+// takes twice as long. So plain numbers and strings are sorted here. Equal ones cannot be told apart, and any algorithm
+// gives the same result.
+int sort_plain_values_or_meter_sort(lua_State* state) {
+  const int elements = static_cast<int>(table_argument_length(state));
+  const bool has_comparator = !lua_isnoneornil(state, 2);
+  if (!has_comparator && (try_sort_numbers(state, elements) || try_sort_strings(state, elements))) return 1;
+  const auto length = static_cast<uint64_t>(std::clamp(elements, 0, 1 << 22));
   spend(2 * kStepsPerElement * length * std::bit_width(length));
-  if (!lua_isnoneornil(state, 2)) return 0;
+  if (has_comparator) return 0;
   lua_settop(state, 1);
   lua_pushcfunction(state, compare_for_sort);
   return 0;
@@ -118,7 +180,7 @@ void push_table_library(lua_State* state) {
                                {.name = "foreachi", .prepare = wrap_foreach_callback_with_meter},
                                {.name = "getn"},
                                {.name = "setn"},
-                               {.name = "sort", .prepare = charge_sort_and_default_comparator}});
+                               {.name = "sort", .prepare = sort_plain_values_or_meter_sort}});
   add_functions_to_top_table(
       state, {{"concat", table_concat}, {"insert", table_insert}, {"maxn", table_maxn}, {"remove", table_remove}});
 }

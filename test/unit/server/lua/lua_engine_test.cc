@@ -184,3 +184,26 @@ TEST_CASE("equal long strings stay one string while the garbage collector runs")
       "kept[i % 97] = {n, name} end return 0";
   CHECK(run_lua(script, kLuaManySteps).out == ":0\r\n");
 }
+
+TEST_CASE("table.sort without a function gives what Lua's own algorithm gives") {
+  const std::string element = GENERATE(
+      "math.random(-50, 50)", "math.random() * 1e300", "({1 / 0, -1 / 0, 0, -1 / (1 / 0), 1})[math.random(5)]",
+      "string.char(math.random(0, 255), math.random(0, 1)):rep(math.random(0, 3))", "tostring(math.random(1000))",
+      "i == 7 and 0 / 0 or math.random(9)", "i == 7 and 'text' or i", "i == 7 and 1 or 'text'");
+  const std::string text = "for length = 0, 60 do local a, b = {}, {} for i = 1, length do a[i] = " + element + R"(
+      b[i] = a[i] end
+      if pcall(table.sort, a) ~= pcall(table.sort, b, function(x, y) return x < y end) then return -length end
+      for i = 1, length do if tostring(a[i]) ~= tostring(b[i]) then return length end end
+    end return 'same')";
+  INFO(element);
+  CHECK(run_lua(text, kLuaManySteps).out == "$4\r\nsame\r\n");
+}
+
+TEST_CASE("table.sort of plain values is charged while it runs") {
+  const std::string element = GENERATE("i * 7919 % 5003", "tostring(i * 7919 % 5003)");
+  const std::string fill = "local t = {} for i = 1, 5000 do t[i] = " + element + " end ";
+  const uint64_t steps = run_lua(fill, kLuaManySteps).steps;
+  const LuaTestHost host = run_lua(fill + "redis.call('before') table.sort(t) redis.call('after')", steps + 150'000);
+  CHECK(host.outcome == lua::Outcome::kStopped);
+  CHECK(host.commands == std::vector<std::string>{"before"});
+}
