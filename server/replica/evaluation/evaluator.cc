@@ -75,8 +75,10 @@ Evaluation Evaluator::evaluate_command(const CommandCall& call, RespWriter& repl
   const size_t reply_start = reply.size();
   now_ms_ = state != nullptr && state->now_ms != 0 ? state->now_ms : now_ms;
   reset_for_evaluation(state);
-  work =
-      state != nullptr && state->on_loop ? WorkBudget() : work_budget_for_command(*call.spec, options_.work_here_max);
+  const bool is_script = (call.spec->flags & kRunsScripts) != 0;
+  const uint64_t units =
+      is_script ? long_scripts_.budget_for(call.argv, options_.work_here_max) : options_.work_here_max;
+  work = state != nullptr && state->on_loop ? WorkBudget() : work_budget_for_command(*call.spec, units);
   Evaluation result;
   if (bounds_.index_version != 0) {
     (void)current_index_catalog();
@@ -131,7 +133,8 @@ Evaluation Evaluator::evaluate_command(const CommandCall& call, RespWriter& repl
   result.databases = databases.entered;
   result.wrote = pending_.batch.count() != mark.count;
   // A script may write another string each time that it runs. In the background it writes its chunks itself.
-  if (!wanted_chunks_.empty() && (call.spec->flags & kRunsScripts) != 0) work.expect(WorkBudget::kBackground);
+  if (!wanted_chunks_.empty() && is_script) work.expect(WorkBudget::kBackground);
+  if (is_script && (work.exceeded() || status == EvalStatus::kDone)) long_scripts_.note_run(call.argv, work.exceeded());
   const bool chunks = !wanted_chunks_.empty();
   // Any command that asks for other chunks than in its last run also moves to the background, or it might never finish.
   if (chunks && state != nullptr && !committed_.misses() && !std::ranges::all_of(state->chunked, &LongString::used))

@@ -15,6 +15,7 @@
 #include "server/call/loop.h"
 #include "server/commands/index/index_updater.h"
 #include "server/commands/index/vector_cache.h"
+#include "server/commands/scripting/long_script_history.h"
 #include "server/commands/scripting/script_time_limit.h"
 #include "server/replica/admission/disk_room.h"
 #include "server/replica/evaluation/committed_rows.h"
@@ -232,6 +233,7 @@ class Evaluator final : private RowView, private LeaderDuties {
   // Records each flush or swap of a database by the number of the evaluation that made it.
   DatabaseChangeTracker epochs_;
   ScriptTimeLimit script_time_;  // It covers all scripts of the current evaluation.
+  LongScriptHistory long_scripts_;
 
   // The number of the current evaluation. All members below belong to that evaluation.
   uint64_t& evaluation_ = setting_.evaluation;
