@@ -30,14 +30,15 @@ class Coordination : DataPlanePart {
   Coordination(const DataPlanePart& part, DataPlaneHost& host, RangeStore& store, Routing& routing, SessionHub& hub);
 
   // At the end of an event loop iteration, the data plane calls resolve_blocking_intents() once, send_round() before
-  // and after each pass over the replicas, and end_turn() last.
+  // and after each pass over the replicas, run_woken_attempts() within the first pass, and end_turn() last.
   void resolve_blocking_intents() { transactions_.end_turn(); }
   void send_round() { pub_sub_.forward_messages_for_ordering(); }
+  bool run_woken_attempts() { return router_.blocked_connections().run_attempts_of_next_turn(); }
   void end_turn() { pub_sub_.flush_pending_notices(); }
   void tick(Instant now);
   // Ends transactions and exports. Call it before the replicas stop, so that their rerouted commands start no new ones.
   void stop_transactions_and_exports();
-  void stop() { router_.stop(); }  // Answers the connections that are blocked.
+  void stop() { router_.blocked_connections().stop(); }  // Answers the connections that are blocked.
 
   void on_directory_changed();
   void on_peer_liveness_changed(NodeId peer, bool newly_connected);

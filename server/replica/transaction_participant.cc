@@ -91,6 +91,27 @@ void raise_script_time(ReplicaState& replica, uint64_t time_us) {
     replica.script_us = time_us;
 }
 
+// Ensures that the next script here sees a later TIME than the transaction did.
+void advance_script_clock(ReplicaState& replica, const TransactionStep& step) {
+  raise_script_time(replica, numeric_step_argument(step, StepWord::kScriptTime));
+}
+
+// Whether the coordinator used outdated index definitions in a way that may have produced wrong index updates.
+bool used_outdated_indexes(ReplicaState& replica, Evaluator& evaluator, const TransactionStep& step) {
+  const auto indexes = evaluator.current_index_catalog();
+  if (!indexes) return false;
+  const uint64_t version = numeric_step_argument(step, StepWord::kCatalogVersion);
+  if (version >= indexes->version) return version == indexes->version && may_have_lost_unique_values(replica, *indexes);
+  if (indexes->has_index_with_scope(search::Scope::kGlobal) || indexes->has_index_with_scope(search::Scope::kAsync))
+    return true;
+  const auto effects = PrepareRequest::decode(step.body).value_or(PrepareRequest()).effects;
+  storage::BatchReader reader(effects);
+  for (storage::Op op{}; reader.next(op);) {
+    if (sharding::is_index_row(op.key)) return true;
+  }
+  return false;
+}
+
 NodeId coordinator_of_transaction(std::string_view transaction) { return {Decoder(transaction).varint()}; }
 
 }  // namespace
@@ -334,7 +355,7 @@ ReplyDelivery TransactionParticipant::delete_commit_decisions(const CommandCall&
 ReplyDelivery TransactionParticipant::release_locks_or_report_outcome(const CommandCall& call, RespWriter& reply) {
   const CommandSpec* spec = call.spec;
   const TransactionStep step = TransactionStep::of(call.argv);
-  if (spec == &kReleaseStep) advance_script_clock(step);
+  if (spec == &kReleaseStep) advance_script_clock(replica_, step);
   const Holder* holder = spec == &kReleaseStep ? find_holder_by_step_token(step) : locks_.find(step.id);
   const bool in_memory = holder != nullptr && holder->intent_order == 0;
   const uint64_t seen_batch = in_memory ? holder->seen_batch : 0;
@@ -370,6 +391,19 @@ std::string TransactionParticipant::try_lock_at_once(const CommandCall& call) {
   if (lock_keys_and_read(call, reply, nullptr, false) == ReplyDelivery::kWritten) return bytes;
   if (!had_locks) release_locks(*locks_.find(id));  // The coordinator has not learned the token.
   return {};
+}
+
+bool TransactionParticipant::confirms_locks_at_once(std::string_view id, std::string_view token) {
+  const Holder* holder = find_holder_by_step_token({id, token, {}, {}});
+  return holder != nullptr && holder->seen_batch <= runner_.batches().done() && replica_.retention.import == 0 &&
+         replica_.may_read_by_lease(replica_.loop.now());
+}
+
+// The other ranges may acknowledge later writes from now on, so a follower's read must not miss this one. A step that
+// still waits has written nothing that a follower or a scan could wait for.
+void TransactionParticipant::show_commit_or_drop_locks(std::string_view id) {
+  if (const Holder* holder = locks_.find(id)) return release_locks(*holder);
+  shown_batch_ = std::max(shown_batch_, runner_.batches().newest());
 }
 
 ReplyDelivery TransactionParticipant::lock_keys_and_read(const CommandCall& call, RespWriter& reply,
@@ -510,7 +544,7 @@ ReplyDelivery TransactionParticipant::write_intent_or_commit(const CommandCall& 
     return write_step_reply(reply, kScriptKilled);
   Holder* holder = find_holder_by_step_token(step);
   if (!request || holder == nullptr || holder->intent_order != 0 || holder->mode == LockMode::kShared ||
-      holder->keys.empty() || used_outdated_indexes(step))
+      holder->keys.empty() || used_outdated_indexes(replica_, runner_.evaluator(), step))
     return write_step_reply(reply, kLocksLost);
   // The next leader deletes staged rows, so an intent cannot rely on them.
   if (!request->decides && runner_.write_stager().has_rows_of_transaction(step.id))
@@ -526,7 +560,7 @@ ReplyDelivery TransactionParticipant::write_intent_or_commit(const CommandCall& 
     return write_step_reply(reply, kLocksLost);
   if (!CAIRN_PLANTED("prepare-keeps-snapshot-lock")) end_snapshot_lock();
   runner_.evaluator().reserve_versions(request->last_version);
-  advance_script_clock(step);
+  advance_script_clock(replica_, step);
   const size_t start = reply.size();
   Evaluation result = runner_.run_evaluator(call, reply, waiting);
   if (result.outcome != Evaluation::Outcome::kReplied || result.lacks_space)
@@ -546,28 +580,6 @@ ReplyDelivery TransactionParticipant::write_intent_or_commit(const CommandCall& 
     release_locks(*holder);
   }
   return runner_.conclude(call, reply, start, result, waiting);
-}
-
-// Ensures that the next script here sees a later TIME than the transaction did.
-void TransactionParticipant::advance_script_clock(const TransactionStep& step) {
-  raise_script_time(replica_, numeric_step_argument(step, StepWord::kScriptTime));
-}
-
-// Whether the coordinator used outdated index definitions in a way that may have produced wrong index updates.
-bool TransactionParticipant::used_outdated_indexes(const TransactionStep& step) {
-  const auto indexes = runner_.evaluator().current_index_catalog();
-  if (!indexes) return false;
-  const uint64_t version = numeric_step_argument(step, StepWord::kCatalogVersion);
-  if (version >= indexes->version)
-    return version == indexes->version && may_have_lost_unique_values(replica_, *indexes);
-  if (indexes->has_index_with_scope(search::Scope::kGlobal) || indexes->has_index_with_scope(search::Scope::kAsync))
-    return true;
-  const auto effects = PrepareRequest::decode(step.body).value_or(PrepareRequest()).effects;
-  storage::BatchReader reader(effects);
-  for (storage::Op op{}; reader.next(op);) {
-    if (sharding::is_index_row(op.key)) return true;
-  }
-  return false;
 }
 
 ReplyDelivery TransactionParticipant::commit_or_abort_intent(const CommandCall& call, RespWriter& reply,

@@ -89,6 +89,11 @@ class TransactionParticipant {
   // Runs a kTryStep of a coordinator on this node, and returns its reply. Empty: rows have to be read from disk. It
   // runs no other command and delivers no reply, so it may be called in the middle of a script.
   std::string try_lock_at_once(const CommandCall& call);
+  // These two serve a coordinator on this node that commits without intents. The first tells whether, at this moment,
+  // the locks are held, the rows that were read under them are committed, and no other leader can exist.
+  bool confirms_locks_at_once(std::string_view id, std::string_view token);
+  // Call this on the anchor right after the deciding step was sent. If that has had to wait, it will fail.
+  void show_commit_or_drop_locks(std::string_view id);
   // Tells what the intents say about a forwarded request that has no receipt in the log. kNotApplied: none has it.
   WriteStatus status_by_intents(NodeId origin, uint64_t request);
   // Reports the effects of any command. They may wake blocked clients, and end shared locks or the lock of a
@@ -152,8 +157,6 @@ class TransactionParticipant {
   void append_awaited_keys(const CommandCall& call, RespWriter& reply);
   ReplyDelivery stage_rows(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
   ReplyDelivery write_intent_or_commit(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
-  void advance_script_clock(const TransactionStep& step);
-  bool used_outdated_indexes(const TransactionStep& step);
   ReplyDelivery commit_or_abort_intent(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
   ReplyDelivery delete_commit_decisions(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
   ReplyDelivery release_locks_or_report_outcome(const CommandCall& call, RespWriter& reply);

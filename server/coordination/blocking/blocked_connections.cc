@@ -75,6 +75,12 @@ bool BlockedConnections::unblock(uint64_t session, Unblock reason) {
   return waits;
 }
 
+bool BlockedConnections::run_attempts_of_next_turn() {
+  if (due_.empty() || due_.begin()->first.first != BlockedCommand::kNextTurn) return false;
+  run_due_attempts();
+  return true;
+}
+
 void BlockedConnections::arm_timer() {
   if (due_.empty() || due_.begin()->first.first >= armed_) return;
   armed_ = due_.begin()->first.first;

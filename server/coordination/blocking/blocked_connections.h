@@ -72,6 +72,8 @@ class BlockedConnections : DataPlanePart {
   void add_and_start_first_attempt(const std::shared_ptr<BlockedCommand>& command);
   // Returns false if the connection is not blocked, or its wait is over already.
   bool unblock(uint64_t session, Unblock reason);
+  // Runs the attempts that wait for the next turn already now. No command may be running. False: there were none.
+  bool run_attempts_of_next_turn();
   // Stops retrying blocked commands. A command with an attempt under way ends when that attempt is answered.
   void stop() { stopped_ = true; }
   bool stopped() const { return stopped_; }

@@ -36,7 +36,7 @@ class CommandRouter final : DataPlanePart, public CommandSink {
   // Takes up a command that has waited for this node to learn its ranges. False: it has to wait longer.
   bool retry_unrouted_command(const CommandCall& waited, Instant deadline);
   void tick(Instant now);
-  void stop() { blocked_.stop(); }
+  BlockedConnections& blocked_connections() { return blocked_; }
   // Runs a command that walks over keys (CommandPlace::kWalk), such as SCAN. Requires: its arguments are valid. `done`
   // gets its reply in a later iteration of the event loop.
   void run_internal_key_scan(KeyPlace place, Argv argv, ReplyDone done);

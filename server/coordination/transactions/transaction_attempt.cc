@@ -9,6 +9,7 @@
 #include "consensus/protocol.h"
 #include "server/call/outcome.h"
 #include "server/call/trace/trace_recorder.h"
+#include "server/commands/blocking/attempt.h"
 #include "server/commands/databases.h"
 #include "server/commands/index/catalog.h"
 #include "server/commands/keyspaces/known_fences.h"
@@ -17,6 +18,7 @@
 #include "server/commands/scripting/script_call.h"
 #include "server/commands/transaction.h"
 #include "server/coordination/transactions/named_keys.h"
+#include "server/replica/transaction_participant.h"
 #include "server/replica/waiting/write_receipts.h"
 #include "server/resp/messages.h"
 
@@ -463,7 +465,7 @@ void TransactionAttempt::stage_next_piece_or_prepare() {
   }
   if (!owner_.before_prepare || !owner_.before_prepare()) return end_and_notify_owner(End::kAgain);
   if (trouble_) return end_and_notify_owner(*trouble_);
-  begin_prepare_phase();
+  can_commit_without_intents() ? commit_without_intents() : begin_prepare_phase();
 }
 
 void TransactionAttempt::request_page_to_copy(const storage::RowPage& page) {
@@ -526,6 +528,35 @@ std::vector<std::string> TransactionAttempt::optional_step_arguments(const Range
   return words;
 }
 
+// A worker that waits for several queues pops from one, and only reads the others. Their intents would cost two more
+// commits for each job. A retry does not try this again, because the anchor may keep making its step wait.
+bool TransactionAttempt::can_commit_without_intents() {
+  if (!plan_.watches || plan_.in_order || shares_.size() == 1 || !is_attempt(*evaluator().commands().front().spec()))
+    return false;
+  for (const auto& [share, part] : std::views::zip(shares_, evaluator().parts())) {
+    TransactionParticipant* leader = sender_.local_participant(share.range);
+    if (leader == nullptr) return false;
+    if (&share == &shares_[anchor_]) continue;
+    if (!part.effects.empty() || !part.notices.empty() || !part.receipts.empty()) return false;
+    if (!leader->confirms_locks_at_once(plan_.id, share.token)) return false;
+  }
+  return true;
+}
+
+// The transaction takes effect now, while all its locks are known to be held. This node runs nothing else before the
+// anchor has the write, so no reader can see a later write of another range and miss this one.
+void TransactionAttempt::commit_without_intents() {
+  const auto self = shared_from_this();  // The anchor may refuse inside send_commit_decision(), which ends the attempt.
+  preparing_ = skips_intents_ = true;
+  send_commit_decision();
+  if (TransactionParticipant* anchor = sender_.local_participant(shares_[anchor_].range))
+    anchor->show_commit_or_drop_locks(plan_.id);
+  for (RangeShare& share : shares_) {
+    if (&share == &shares_[anchor_] || share.token.empty()) continue;
+    share.sender.send(kReleaseStep, share.first_key, {plan_.id, std::exchange(share.token, {}), {}, {}});
+  }
+}
+
 // Even a range that was only read gets a replicated intent, because followers and scans do not see in-memory locks.
 void TransactionAttempt::begin_prepare_phase() {
   CAIRN_ASSERT(!preparing_ && !over_);
@@ -559,7 +590,7 @@ void TransactionAttempt::send_prepare(size_t share, ReplyDone done) {
   std::string keys, other_keys;
   append_words(keys, Argv(sent.keys).first(decides ? 1 : sent.keys.size()));
   for (size_t other = 0; other < shares_.size(); ++other) {
-    if (other != share && (decides || other == anchor_))
+    if (other != share && !skips_intents_ && (decides || other == anchor_))
       put_bytes(other_keys, encode_range_key(plan_.id, shares_[other].range_key()));
   }
   const std::string body = PrepareRequest{decides,    plan_.writer,         part.last_version, keys,
@@ -598,7 +629,7 @@ void TransactionAttempt::on_decision_reply(std::string_view reply) {
 
 void TransactionAttempt::resolve_intents_and_finish() {
   CAIRN_ASSERT_MSG(preparing_ == deciding_, "an attempt with intents succeeds without a decision");
-  if (!deciding_ || shares_.size() == 1) return end_and_notify_owner(End::kDone);
+  if (!deciding_ || shares_.size() == 1 || skips_intents_) return end_and_notify_owner(End::kDone);
   // The decision may vanish with its keyspace. So the client hears of it only when the other keyspaces have followed.
   const RangeShare& anchor = shares_[anchor_];
   const auto is_elsewhere = [&](const RangeShare& share) {
@@ -618,7 +649,7 @@ void TransactionAttempt::resolve_intents_and_finish() {
 std::vector<RangeKey> TransactionAttempt::non_anchor_range_keys() const {
   std::vector<RangeKey> keys;
   for (const RangeShare& share : shares_) {
-    if (&share != &shares_[anchor_]) keys.push_back(share.range_key());
+    if (&share != &shares_[anchor_] && !skips_intents_) keys.push_back(share.range_key());
   }
   return keys;
 }

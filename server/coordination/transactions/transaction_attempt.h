@@ -6,7 +6,8 @@
 //
 // Invariant: a round of steps begins only when the round before is answered, and no lock is asked for once the first
 // intent is on its way.
-// Invariant: the anchor is asked to commit only after all other ranges have confirmed their intents.
+// Invariant: the anchor is asked to commit only after all other ranges have confirmed their intents, or in the very
+// moment in which they confirm their locks (commit_without_intents()).
 // Invariant: from then on the attempt aborts nothing, unless the anchor has said that it did not commit.
 #pragma once
 
@@ -159,6 +160,8 @@ class TransactionAttempt : public std::enable_shared_from_this<TransactionAttemp
   void release_and_confirm_locks();
   void stage_next_piece_or_prepare();
   void request_page_to_copy(const storage::RowPage& page);
+  bool can_commit_without_intents();
+  void commit_without_intents();
   void begin_prepare_phase();
   void send_commit_decision();
   void on_decision_reply(std::string_view reply);
@@ -167,7 +170,7 @@ class TransactionAttempt : public std::enable_shared_from_this<TransactionAttemp
   size_t prepare_range(size_t share);
   void send_prepare(size_t share, ReplyDone done);
   std::vector<std::string> optional_step_arguments(const RangeShare& share);
-  // Returns one key of each range except the one that stores the commit decision.
+  // Returns one key of each range that gets an intent.
   std::vector<RangeKey> non_anchor_range_keys() const;
   void renew_lock_leases();
 
@@ -221,6 +224,7 @@ class TransactionAttempt : public std::enable_shared_from_this<TransactionAttemp
   // `preparing_`: ranges may hold prepared writes. `deciding_`: the range that decides the transaction was asked to
   // commit, and has not refused.
   bool preparing_ = false, deciding_ = false, over_ = false;
+  bool skips_intents_ = false;  // Only the anchor is written, and the other ranges are merely unlocked.
 };
 
 }  // namespace cairn::server

@@ -30,9 +30,13 @@ void DataPlane::end_turn() {
     return log().has_open_atomic_records() && !driver_.any_touched() && !driver_.is_gathering();
   };
   const auto has_work = [&] { return driver_.any_touched() || routing_.has_round() || can_end_atomic_records(); };
+  bool is_first_pass = true;
   for (coordination_.send_round(); has_work(); coordination_.send_round()) {
     routing_.send_round();
     driver_.process_scheduled_replicas();
+    // The pop of a worker that this pass has woken shares the sync of its push. An attempt may wake its own client
+    // again, so doing this in every pass could keep the event loop here.
+    if (std::exchange(is_first_pass, false) && coordination_.run_woken_attempts()) driver_.process_scheduled_replicas();
     range_store_.end_turn();
     // Appends leave before the own write starts: peers' disks work at the same time as ours.
     sender_.flush();
