@@ -113,7 +113,8 @@ struct Topology {
 using config::RedirectMode;
 
 // INFO's fields by section, both in order.
-using InfoSections = std::vector<std::pair<std::string, std::vector<std::pair<std::string, std::string>>>>;
+using InfoFields = std::vector<std::pair<std::string, std::string>>;
+using InfoSections = std::vector<std::pair<std::string, InfoFields>>;
 
 class CommandSink {
  public:
@@ -203,7 +204,8 @@ class CommandSink {
   virtual Instant now() const = 0;
   virtual uint64_t wall_us() const = 0;
   // INFO's fields that the session does not know itself, in order, by section ("server", "memory", ...).
-  virtual InfoSections info_sections() const = 0;
+  // `wanted` has the arguments of INFO. Sections that they do not ask for may be left out.
+  virtual InfoSections info_sections(Argv wanted) const = 0;
   // What the connections of this node share.
   virtual SessionHub& hub() = 0;
   virtual std::string_view requirepass() const = 0;  // empty: no password

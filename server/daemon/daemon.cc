@@ -211,7 +211,7 @@ class Daemon {
     if (const auto warning = config::memory_budget_warning(config_.node.memory_budget_bytes, machine_memory());
         !warning.empty())
       log_line(LogLevel::kWarn, warning);
-    node_.extend_info = [this](auto& sections) { facts_.extend(sections); };
+    node_.extend_info = [this](std::string_view section, InfoFields& fields) { facts_.extend(section, fields); };
   }
 
   int run() {

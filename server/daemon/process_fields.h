@@ -1,14 +1,12 @@
 // INFO's fields that only the process knows: memory, processor time, traffic and rates.
 #pragma once
 
-#include <map>
-#include <string>
-#include <utility>
-#include <vector>
+#include <string_view>
 
 #include "base/clock.h"
 #include "server/daemon/live_config.h"
 #include "server/net/client_server.h"
+#include "server/runtime/spare_memory_purger.h"
 
 namespace cairn::server {
 
@@ -28,16 +26,22 @@ class ProcessFields {
 
   // Twice a second or so: rates are those between the last two samples.
   void sample();
-  void extend(std::map<std::string, std::vector<std::pair<std::string, std::string>>>& sections);
+  void extend(std::string_view section, InfoFields& fields);
 
  private:
   struct Sample {
     Instant at = 0;
     uint64_t commands = 0, bytes_in = 0, bytes_out = 0;
   };
+  void add_server_fields(InfoFields& fields) const;
+  void add_memory_fields(InfoFields& fields);
+  void add_traffic_fields(InfoFields& fields) const;
+
   Sources s_;
   const Instant started_;
   Sample before_, last_;
+  AllocatorFacts allocator_;
+  Instant allocator_until_ = 0;  // After this time, `allocator_` is outdated.
   uint64_t peak_rss_ = 0;
 };
 

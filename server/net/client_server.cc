@@ -410,7 +410,11 @@ void ClientServer::tick() {
   const Instant now = router_.now();
   watch_standstill(now);
   std::vector<std::shared_ptr<Connection>> broken;
+  ClientCensus& census = router_.hub().census;
+  census.input_bytes_max = census.output_bytes_max = 0;
   for (const auto& [id, connection] : connections_) {
+    census.input_bytes_max = std::max(census.input_bytes_max, connection->session.input_bytes());
+    census.output_bytes_max = std::max(census.output_bytes_max, connection->session.pending_bytes());
     if (broken_limit(*connection, now) != nullptr) {
       broken.push_back(connection);
       continue;

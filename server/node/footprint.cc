@@ -2,7 +2,6 @@
 
 #include "server/node/node.h"
 #include "server/replica/replica.h"
-#include "server/session/session.h"
 #include "storage/log/shared_log.h"
 #include "storage/tablet/tablet_store.h"
 
@@ -21,7 +20,8 @@ Footprint disk_footprint(const Node& node) {
   return f;
 }
 
-// Most figures come from the memory budget's last tick. Those that change with every command are measured now.
+// Most figures come from the memory budget's last tick. Those that change with every command are measured now, except
+// for the buffers of connections, of which there may be too many.
 Footprint footprint(const Node& node) {
   using enum MemoryConsumer;
   Footprint f = disk_footprint(node);
@@ -31,17 +31,13 @@ Footprint footprint(const Node& node) {
     const auto consumer = static_cast<MemoryConsumer>(i);
     f.consumers.at(i) = {budget.used(consumer), budget.waits(consumer), budget.refusals(consumer)};
   }
-  for (const MemoryConsumer consumer : {kConnections, kLogEntries, kOther}) f.memory(consumer) = 0;
+  for (const MemoryConsumer consumer : {kLogEntries, kOther}) f.memory(consumer) = 0;
   const storage::StoreResources store = node.data_plane().store().resources();
   f.memory(kMemtables) = node.data_plane().store().memtable_bytes();
   f.memory(kBlockCache) = store.cache_bytes;
   f.block_cache_max = store.cache_capacity;
   f.open_tables = store.open_tables;
   f.closed_tables = store.closed_tables;
-  for (const auto& [id, session] : node.data_plane().router().hub().sessions())
-    f.memory(kConnections) += session->memory_bytes();
-  // The budget also knows the replies that are on their way from and to other nodes.
-  f.memory(kConnections) = std::max(f.memory(kConnections), budget.used(kConnections));
   for (const auto& [id, replica] : node.replicas()) f.memory(kLogEntries) += log_memory(replica->core());
   return f;
 }

@@ -69,8 +69,8 @@ class Node final : private DataPlaneHost {
   // Called once, when the cluster has all its initial nodes and can name cluster ports: the shell opens one, and
   // returns the address to advertise, or nothing. Unset: the node's record stands.
   std::function<std::string(const Directory& directory, NodeId self)> open_cluster_port;
-  // Fields of INFO that only the shell knows (memory, cpu, connections); by section.
-  std::function<void(std::map<std::string, std::vector<std::pair<std::string, std::string>>>&)> extend_info;
+  // Appends those fields of a section of INFO that only the shell knows (memory, cpu, connections).
+  std::function<void(std::string_view section, InfoFields& fields)> extend_info;
 
   BootstrapCheck& bootstrap_check() { return bootstrap_check_; }
   NodeAdmin& admin() { return admin_; }
@@ -112,7 +112,7 @@ class Node final : private DataPlaneHost {
     if (channel == Channel::kData) sentinel_.on_connection_lost(peer);
   }
   Topology topology() const override;
-  InfoSections info_sections() const override;
+  InfoSections info_sections(Argv wanted) const override;
   void on_health(const PeerIdentity& from, std::string_view frame) override;
   void on_probe(const PeerIdentity& from, std::string_view frame) override { prober_.on_frame(from, frame); }
   void on_leaving(const PeerIdentity& from, std::string_view frame) override;

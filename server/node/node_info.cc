@@ -19,48 +19,6 @@
 
 namespace cairn::server {
 namespace {
-// The clients of this node, and the keys that they asked for.
-struct ClientTotals {
-  uint64_t connected = 0, blocked = 0, waiters = 0, input_max = 0, output_max = 0;
-  uint64_t closed_query_buffer = 0, closed_output_buffer = 0, closed_idle = 0, closed_login = 0;
-  uint64_t tracked = 0, tracked_keys = 0, scripts = 0, long_scripts = 0, channels = 0, patterns = 0, shard_channels = 0;
-  uint64_t subscribers = 0, watchers = 0;
-  uint64_t hits = 0, misses = 0, expired = 0, evicted = 0;
-
-  explicit ClientTotals(DataPlane& data_plane) {
-    const SessionHub& hub = data_plane.router().hub();
-    connected = hub.sessions().size();
-    blocked = hub.blocked();
-    for (const auto& [range, replica] : data_plane.ranges().all()) {
-      waiters += replica->backlog().waiters;
-      long_scripts += replica->backlog().long_scripts;
-    }
-    tracked = hub.listeners.tracking.connections();
-    tracked_keys = hub.listeners.tracking.keys();
-    scripts = hub.scripts.size();
-    channels = hub.listeners.subscriptions().names(Topic::kChannel).size();
-    patterns = hub.listeners.subscriptions().names(Topic::kPattern).size();
-    shard_channels = hub.listeners.subscriptions().names(Topic::kShardChannel).size();
-    for (const auto& [id, session] : hub.sessions()) {
-      input_max = std::max<uint64_t>(input_max, session->input_bytes());
-      output_max = std::max<uint64_t>(output_max, session->pending_bytes());
-      subscribers += session->client().subscribed ? 1 : 0;
-      watchers += session->client().transaction.watched().empty() ? 0 : 1;
-    }
-    closed_query_buffer = hub.limits.query_buffer.get();
-    closed_output_buffer = hub.limits.output_buffer.get();
-    closed_idle = hub.limits.idle.get();
-    closed_login = hub.limits.login.get();
-    evicted = data_plane.counters().evicted.get();
-    for (const KeyLookupMetrics* lookups :
-         {&data_plane.counters().replica.lookups, &data_plane.range_router().follower_reads().metrics().lookups}) {
-      hits += lookups->hits.get();
-      misses += lookups->misses.get();
-      expired += lookups->expired.get();
-    }
-  }
-};
-
 // Monitors of Redis expect these fields. They measure forks, AOF rewrites, defragmentation, lazy freeing, MIGRATE and
 // the replication of Redis, none of which Cairn has. -1 is the time of something that has never run.
 struct ConstantInfoField {
@@ -100,6 +58,167 @@ constexpr auto kConstantInfoFields = std::to_array<ConstantInfoField>({
     {"cpu", "used_cpu_sys_children", "0.000000"},
     {"cpu", "used_cpu_user_children", "0.000000"},
 });
+
+constexpr size_t kInfoFieldsExpected = 64;  // The largest section has about so many fields.
+using InfoNumbers = std::initializer_list<std::pair<std::string_view, uint64_t>>;
+
+void add_info_numbers(InfoFields& fields, InfoNumbers numbers) {
+  for (const auto& [name, number] : numbers) fields.emplace_back(name, std::to_string(number));
+}
+
+void add_client_info(const Node& node, InfoFields& fields) {
+  const SessionHub& hub = node.data_plane().router().hub();
+  uint64_t waiters = 0, long_scripts = 0;
+  for (const auto& [range, replica] : node.replicas()) {
+    const Replica::Backlog backlog = replica->backlog();
+    waiters += backlog.waiters;
+    long_scripts += backlog.long_scripts;
+  }
+  add_info_numbers(fields, {{"connected_clients", hub.sessions().size()},
+                            {"cluster_connections", node.peers().size() - 1},
+                            {"client_recent_max_input_buffer", hub.census.input_bytes_max},
+                            {"client_recent_max_output_buffer", hub.census.output_bytes_max},
+                            {"blocked_clients", hub.census.count(ClientCensus::kBlocked)},
+                            {"tracking_clients", hub.listeners.tracking.connections()},
+                            {"pubsub_clients", hub.census.count(ClientCensus::kSubscribed)},
+                            {"watching_clients", hub.census.count(ClientCensus::kWatching)},
+                            {"clients_in_timeout_table", 0},
+                            {"long_scripts", long_scripts},
+                            {"waiters_at_leaders", waiters}});
+}
+
+void add_memory_info(const Node& node, InfoFields& fields) {
+  const SessionHub& hub = node.data_plane().router().hub();
+  const Footprint used = footprint(node);
+  add_info_numbers(fields, {{"mem_clients_normal", used.memory(MemoryConsumer::kConnections)},
+                            {"number_of_cached_scripts", hub.scripts.size()}});
+  if (hub.shared != nullptr) {
+    add_info_numbers(fields, {{"number_of_functions", hub.shared->libraries().functions()},
+                              {"number_of_libraries", hub.shared->libraries().all().size()}});
+  }
+  fields.emplace_back("used_memory_lua", std::to_string(lua::memory_bytes_of_thread()));
+  fields.emplace_back("used_memory_lua_human", human_bytes(lua::memory_bytes_of_thread()));
+  add_info_numbers(fields, {{"mem_memtables", used.memory(MemoryConsumer::kMemtables)},
+                            {"mem_block_cache", used.memory(MemoryConsumer::kBlockCache)},
+                            {"mem_log_entries", used.memory(MemoryConsumer::kLogEntries)},
+                            {"mem_block_cache_max", used.block_cache_max},
+                            {"mem_budget", used.budget}});
+}
+
+void add_persistence_info(const Node& node, const NodeState& state, InfoFields& fields) {
+  const BackupCatalog backups = BackupCatalog::of(node.directory());
+  const bool saves = backups.job && backups.job->order.kind == BackupOrder::Kind::kCreate;
+  const bool saved = std::ranges::all_of(
+      backups.stores, [](const auto& store) { return store.second.failure.empty() && !store.second.all_ranges_ms; });
+  fields.insert(fields.end(), {{"loading", "0"},
+                               {"async_loading", "0"},
+                               {"rdb_changes_since_last_save", "0"},
+                               {"rdb_bgsave_in_progress", saves ? "1" : "0"},
+                               {"rdb_last_save_time", std::to_string(backups.good_ms() / 1000)},
+                               {"rdb_last_bgsave_status", saved ? "ok" : "err"},
+                               {"aof_enabled", "1"},
+                               {"aof_rewrite_in_progress", "0"},
+                               {"aof_rewrite_scheduled", "0"},
+                               {"aof_last_bgrewrite_status", "ok"},
+                               {"aof_last_write_status", node.has_room() ? "ok" : "err"}});
+  const Footprint used = disk_footprint(node);
+  add_info_numbers(fields, {{"disk_used", used.disk()},
+                            {"disk_tables", used.tables + used.unfinished},
+                            {"disk_log", used.log},
+                            {"disk_log_live", used.log_live},
+                            {"disk_reserve", used.reserve},
+                            {"disk_held", used.held},
+                            {"disk_room", used.room},
+                            {"disk_budget", used.disk_budget}});
+  fields.emplace_back("compaction_strategy", storage::to_string(state.compaction_strategy()));
+  fields.emplace_back("compression", storage::to_string(state.compression()));
+}
+
+void add_stats_info(const Node& node, const TransactionFacts& across, InfoFields& fields) {
+  DataPlane& data_plane = node.data_plane();
+  const SessionHub& hub = data_plane.router().hub();
+  const KeyLookupMetrics& led = data_plane.counters().replica.lookups;
+  const KeyLookupMetrics& followed = data_plane.range_router().follower_reads().metrics().lookups;
+  const auto names_of = [&hub](Topic topic) { return hub.listeners.subscriptions().names(topic).size(); };
+  add_info_numbers(fields, {{"client_query_buffer_limit_disconnections", hub.limits.query_buffer.get()},
+                            {"client_output_buffer_limit_disconnections", hub.limits.output_buffer.get()},
+                            {"client_idle_disconnections", hub.limits.idle.get()},
+                            {"client_login_disconnections", hub.limits.login.get()},
+                            {"expired_keys", led.expired.get() + followed.expired.get()},
+                            {"evicted_keys", data_plane.counters().evicted.get()},
+                            {"keyspace_hits", led.hits.get() + followed.hits.get()},
+                            {"keyspace_misses", led.misses.get() + followed.misses.get()},
+                            {"pubsub_channels", names_of(Topic::kChannel)},
+                            {"pubsub_patterns", names_of(Topic::kPattern)},
+                            {"pubsubshard_channels", names_of(Topic::kShardChannel)},
+                            {"tracking_total_keys", hub.listeners.tracking.keys()},
+                            {"acl_access_denied_auth", hub.users.failed_logins.get()},
+                            {"transactions_committed", across.committed},
+                            {"transactions_read", across.read},
+                            {"transactions_failed", across.failed},
+                            {"transaction_commits", across.commits},
+                            {"transaction_retries", across.retries},
+                            {"transaction_intents_settled", across.settled},
+                            {"transaction_lock_waits", across.lock_waits},
+                            {"transaction_intents", across.intents},
+                            {"transaction_decisions", across.decisions}});
+}
+
+void add_replication_info(const Node& node, InfoFields& fields) {
+  uint64_t offset = 0;
+  for (const auto& [id, replica] : node.replicas()) offset += replica->core().commit_index().value;
+  fields.insert(fields.end(), {{"role", "master"},
+                               {"connected_slaves", "0"},
+                               {"master_failover_state", "no-failover"},
+                               {"master_replid", node_name(node.identity().cluster, node.identity().node)},
+                               {"master_repl_offset", std::to_string(offset)},
+                               {"second_repl_offset", "-1"},
+                               {"repl_backlog_active", "0"},
+                               {"repl_backlog_size", "0"},
+                               {"repl_backlog_first_byte_offset", "0"},
+                               {"repl_backlog_histlen", "0"}});
+}
+
+// Counts the keys of the ranges that this node leads.
+void add_keyspace_info(const Node& node, InfoFields& fields) {
+  std::map<uint32_t, storage::RowSum> keys;  // The map's key is the number of the keyspace.
+  for (const auto& [id, replica] : node.replicas()) {
+    if (id != kSystemRange && replica->keyspace() != kCursorKeyspace &&
+        replica->core().role() == consensus::Role::kLeader)
+      keys[replica->shape().number] += replica->tablet().row_sum();
+  }
+  KeyCounts counts;
+  for (const auto& [number, sum] : keys) {
+    if (sum.rows > 0)
+      counts[number] = {static_cast<uint64_t>(sum.rows), static_cast<uint64_t>(sum.expiring),
+                        static_cast<uint64_t>(sum.partly_expiring)};
+  }
+  fields.append_range(keyspace_info_fields(counts, *node.data_plane().router().hub().keyspaces.database_zero));
+}
+
+void add_consensus_info(const Node& node, InfoFields& fields) {
+  const Directory& directory = node.directory();
+  size_t leading = 0;
+  for (const auto& [id, replica] : node.replicas())
+    leading += replica->core().role() == consensus::Role::kLeader ? 1 : 0;
+  add_info_numbers(fields, {{"node_id", node.identity().node.value},
+                            {"incarnation", node.identity().incarnation.value},
+                            {"ranges", node.replicas().size()},
+                            {"ranges_led", leading}});
+  fields.emplace_back("durability", durability_name(directory.keyspace().replication));
+  fields.emplace_back("keys_count_is", "exact");
+  std::string whole;
+  for (const auto& [id, record] : directory.keyspaces()) {
+    if (id == kCursorKeyspace) continue;
+    if (is_default(id) ? directory.whole() : record.sharding == Sharding::kWhole)
+      whole += fmt::format("{}{}", whole.empty() ? "" : ",", record.number);
+    fields.emplace_back(fmt::format("keyspace_{}", record.number),
+                        fmt::format("name={},consensus={},durability={}", is_default(id) ? "default" : record.name,
+                                    to_string(record.replication.protocol), durability_name(record.replication)));
+  }
+  fields.emplace_back("whole_keyspaces", std::move(whole));
+  fields.emplace_back("cluster_level", std::to_string(directory.level()));
+}
 
 bool missing(std::string* why, std::string text) {
   if (why != nullptr) *why = std::move(text);
@@ -204,147 +323,37 @@ Topology Node::topology() const {
   return topology;
 }
 
-InfoSections Node::info_sections() const {
-  using Fields = std::vector<std::pair<std::string, std::string>>;
-  std::map<std::string, Fields> extra;
-  if (extend_info) extend_info(extra);
-  for (const auto& [section, name, value] : kConstantInfoFields) extra[std::string(section)].emplace_back(name, value);
-  const auto fields = [&](const std::string& section, Fields own) {
-    Fields& more = extra[section];
-    own.insert(own.end(), more.begin(), more.end());
-    return std::pair<std::string, Fields>(section, std::move(own));
-  };
-  size_t leading = 0;
-  for (const auto& [id, replica] : replicas()) leading += replica->core().role() == consensus::Role::kLeader ? 1 : 0;
-  uint64_t offset = 0;
-  for (const auto& [id, replica] : replicas()) offset += replica->core().commit_index().value;
-  std::map<uint32_t, storage::RowSum> keys;  // of the ranges led here, by the number of their keyspace
-  for (const auto& [id, replica] : replicas()) {
-    if (id != kSystemRange && replica->keyspace() != kCursorKeyspace &&
-        replica->core().role() == consensus::Role::kLeader)
-      keys[replica->shape().number] += replica->tablet().row_sum();
-  }
-  const Footprint used = footprint(*this);
-  const ClientTotals clients(data_plane());
-  const auto port = split_address(state_.options.addresses.any_client()).second;
+InfoSections Node::info_sections(Argv wanted) const {
   InfoSections sections;
-  sections.push_back(fields("server", {{"arch_bits", "64"},
-                                       {"multiplexing_api", "epoll"},
-                                       {"run_id", node_name(state_.identity.cluster, state_.identity.node)},
-                                       {"tcp_port", std::to_string(port)},
-                                       {"server_time_usec", std::to_string(env_.clock->wall_ms() * 1000)}}));
-  sections.push_back(fields("clients", {{"connected_clients", std::to_string(clients.connected)},
-                                        {"cluster_connections", std::to_string(peers().size() - 1)},
-                                        {"client_recent_max_input_buffer", std::to_string(clients.input_max)},
-                                        {"client_recent_max_output_buffer", std::to_string(clients.output_max)},
-                                        {"blocked_clients", std::to_string(clients.blocked)},
-                                        {"tracking_clients", std::to_string(clients.tracked)},
-                                        {"pubsub_clients", std::to_string(clients.subscribers)},
-                                        {"watching_clients", std::to_string(clients.watchers)},
-                                        {"clients_in_timeout_table", "0"},
-                                        {"long_scripts", std::to_string(clients.long_scripts)},
-                                        {"waiters_at_leaders", std::to_string(clients.waiters)}}));
-  sections.push_back(fields("memory", {}));
-  auto& memory = sections.back().second;
-  memory.emplace_back("mem_clients_normal", std::to_string(used.memory(MemoryConsumer::kConnections)));
-  memory.emplace_back("number_of_cached_scripts", std::to_string(clients.scripts));
-  SessionHub& hub = data_plane().router().hub();
-  if (hub.shared != nullptr) {
-    memory.emplace_back("number_of_functions", std::to_string(hub.shared->libraries().functions()));
-    memory.emplace_back("number_of_libraries", std::to_string(hub.shared->libraries().all().size()));
-  }
-  memory.emplace_back("used_memory_lua", std::to_string(lua::memory_bytes_of_thread()));
-  memory.emplace_back("used_memory_lua_human", human_bytes(lua::memory_bytes_of_thread()));
-  memory.emplace_back("mem_memtables", std::to_string(used.memory(MemoryConsumer::kMemtables)));
-  memory.emplace_back("mem_block_cache", std::to_string(used.memory(MemoryConsumer::kBlockCache)));
-  memory.emplace_back("mem_log_entries", std::to_string(used.memory(MemoryConsumer::kLogEntries)));
-  memory.emplace_back("mem_block_cache_max", std::to_string(used.block_cache_max));
-  memory.emplace_back("mem_budget", std::to_string(used.budget));
-  const BackupCatalog backups = BackupCatalog::of(state_.directory);
-  const bool saves = backups.job && backups.job->order.kind == BackupOrder::Kind::kCreate;
-  const bool saved = std::ranges::all_of(
-      backups.stores, [](const auto& store) { return store.second.failure.empty() && !store.second.all_ranges_ms; });
-  sections.push_back(fields("persistence", {{"loading", "0"},
-                                            {"async_loading", "0"},
-                                            {"rdb_changes_since_last_save", "0"},
-                                            {"rdb_bgsave_in_progress", saves ? "1" : "0"},
-                                            {"rdb_last_save_time", std::to_string(backups.good_ms() / 1000)},
-                                            {"rdb_last_bgsave_status", saved ? "ok" : "err"},
-                                            {"aof_enabled", "1"},
-                                            {"aof_rewrite_in_progress", "0"},
-                                            {"aof_rewrite_scheduled", "0"},
-                                            {"aof_last_bgrewrite_status", "ok"},
-                                            {"aof_last_write_status", has_room() ? "ok" : "err"}}));
-  for (const auto& [name, bytes] :
-       {std::pair("disk_used", used.disk()), std::pair("disk_tables", used.tables + used.unfinished),
-        std::pair("disk_log", used.log), std::pair("disk_log_live", used.log_live),
-        std::pair("disk_reserve", used.reserve), std::pair("disk_held", used.held), std::pair("disk_room", used.room),
-        std::pair("disk_budget", used.disk_budget)}) {
-    sections.back().second.emplace_back(name, std::to_string(bytes));
-  }
-  sections.back().second.emplace_back("compaction_strategy", storage::to_string(state_.compaction_strategy()));
-  sections.back().second.emplace_back("compression", storage::to_string(state_.compression()));
-  sections.push_back(fields("stats", {}));
-  auto& counters = sections.back().second;
-  counters.emplace_back("client_query_buffer_limit_disconnections", std::to_string(clients.closed_query_buffer));
-  counters.emplace_back("client_output_buffer_limit_disconnections", std::to_string(clients.closed_output_buffer));
-  counters.emplace_back("client_idle_disconnections", std::to_string(clients.closed_idle));
-  counters.emplace_back("client_login_disconnections", std::to_string(clients.closed_login));
-  counters.emplace_back("expired_keys", std::to_string(clients.expired));
-  counters.emplace_back("evicted_keys", std::to_string(clients.evicted));
-  counters.emplace_back("keyspace_hits", std::to_string(clients.hits));
-  counters.emplace_back("keyspace_misses", std::to_string(clients.misses));
-  counters.emplace_back("pubsub_channels", std::to_string(clients.channels));
-  counters.emplace_back("pubsub_patterns", std::to_string(clients.patterns));
-  counters.emplace_back("pubsubshard_channels", std::to_string(clients.shard_channels));
-  counters.emplace_back("tracking_total_keys", std::to_string(clients.tracked_keys));
-  counters.emplace_back("acl_access_denied_auth", std::to_string(hub.users.failed_logins.get()));
-  const TransactionFacts across = admin_.transactions();
-  for (const auto& [name, count] :
-       {std::pair("transactions_committed", across.committed), std::pair("transactions_read", across.read),
-        std::pair("transactions_failed", across.failed), std::pair("transaction_commits", across.commits),
-        std::pair("transaction_retries", across.retries), std::pair("transaction_intents_settled", across.settled),
-        std::pair("transaction_lock_waits", across.lock_waits), std::pair("transaction_intents", across.intents),
-        std::pair("transaction_decisions", across.decisions)}) {
-    counters.emplace_back(name, std::to_string(count));
-  }
-  sections.push_back(fields("replication", {{"role", "master"},
-                                            {"connected_slaves", "0"},
-                                            {"master_failover_state", "no-failover"},
-                                            {"master_replid", node_name(state_.identity.cluster, state_.identity.node)},
-                                            {"master_repl_offset", std::to_string(offset)},
-                                            {"second_repl_offset", "-1"},
-                                            {"repl_backlog_active", "0"},
-                                            {"repl_backlog_size", "0"},
-                                            {"repl_backlog_first_byte_offset", "0"},
-                                            {"repl_backlog_histlen", "0"}}));
-  sections.push_back(fields("cpu", {}));
-  sections.push_back(fields("modules", {}));
-  KeyCounts counts;
-  for (const auto& [number, sum] : keys) {
-    if (sum.rows > 0)
-      counts[number] = {static_cast<uint64_t>(sum.rows), static_cast<uint64_t>(sum.expiring),
-                        static_cast<uint64_t>(sum.partly_expiring)};
-  }
-  sections.push_back(fields("keyspace", keyspace_info_fields(counts, *hub.keyspaces.database_zero)));
-  Fields consensus{{"node_id", std::to_string(state_.identity.node.value)},
-                   {"incarnation", std::to_string(state_.identity.incarnation.value)},
-                   {"ranges", std::to_string(replicas().size())},
-                   {"ranges_led", std::to_string(leading)},
-                   {"durability", std::string(durability_name(state_.directory.keyspace().replication))},
-                   {"keys_count_is", "exact"}};
-  std::string whole;
-  for (const auto& [id, record] : state_.directory.keyspaces()) {
-    if (id == kCursorKeyspace) continue;
-    if (is_default(id) ? state_.directory.whole() : record.sharding == Sharding::kWhole)
-      whole += fmt::format("{}{}", whole.empty() ? "" : ",", record.number);
-    consensus.emplace_back(fmt::format("keyspace_{}", record.number),
-                           fmt::format("name={},consensus={},durability={}", is_default(id) ? "default" : record.name,
-                                       to_string(record.replication.protocol), durability_name(record.replication)));
-  }
-  consensus.emplace_back("whole_keyspaces", std::move(whole));
-  consensus.emplace_back("cluster_level", std::to_string(state_.directory.level()));
-  sections.push_back(fields("consensus", std::move(consensus)));
+  const auto add = [&](std::string_view section, const std::function<void(InfoFields&)>& add_own_fields) {
+    if (!is_info_section_wanted(wanted, section)) return;
+    InfoFields& fields = sections.emplace_back(section, InfoFields()).second;
+    fields.reserve(kInfoFieldsExpected);
+    // Some tools take the first name that begins like the one that they seek, so `used_memory` has to come first.
+    const bool is_shell_first = section == "memory" || section == "stats";
+    if (extend_info && is_shell_first) extend_info(section, fields);
+    add_own_fields(fields);
+    if (extend_info && !is_shell_first) extend_info(section, fields);
+    for (const ConstantInfoField& constant : kConstantInfoFields) {
+      if (constant.section == section) fields.emplace_back(constant.name, constant.value);
+    }
+  };
+  add("server", [this](InfoFields& fields) {
+    fields.insert(fields.end(),
+                  {{"arch_bits", "64"},
+                   {"multiplexing_api", "epoll"},
+                   {"run_id", node_name(state_.identity.cluster, state_.identity.node)},
+                   {"tcp_port", std::to_string(split_address(state_.options.addresses.any_client()).second)},
+                   {"server_time_usec", std::to_string(env_.clock->wall_ms() * 1000)}});
+  });
+  add("clients", [this](InfoFields& fields) { add_client_info(*this, fields); });
+  add("memory", [this](InfoFields& fields) { add_memory_info(*this, fields); });
+  add("persistence", [this](InfoFields& fields) { add_persistence_info(*this, state_, fields); });
+  add("stats", [this](InfoFields& fields) { add_stats_info(*this, admin_.transactions(), fields); });
+  add("replication", [this](InfoFields& fields) { add_replication_info(*this, fields); });
+  add("cpu", [](InfoFields& /*fields*/) {});
+  add("keyspace", [this](InfoFields& fields) { add_keyspace_info(*this, fields); });
+  add("consensus", [this](InfoFields& fields) { add_consensus_info(*this, fields); });
   return sections;
 }
 

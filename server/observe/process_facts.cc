@@ -2,6 +2,7 @@
 
 #include <dirent.h>
 #include <sys/resource.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -29,6 +30,9 @@ ProcessFacts process_facts() {
 }
 
 uint64_t count_open_files() {
+  // Since Linux 6.2, the size of the directory is the number of its entries. Listing them takes time for each.
+  struct stat directory {};
+  if (stat("/proc/self/fd", &directory) == 0 && directory.st_size > 0) return static_cast<uint64_t>(directory.st_size);
   uint64_t count = 0;
   if (DIR* dir = opendir("/proc/self/fd")) {
     while (readdir(dir) != nullptr) ++count;

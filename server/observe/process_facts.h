@@ -10,7 +10,7 @@ struct ProcessFacts {
   double cpu_user_s = 0, cpu_system_s = 0;
 };
 ProcessFacts process_facts();
-uint64_t count_open_files();  // This takes time for each connection, so INFO must not call it.
+uint64_t count_open_files();  // Before Linux 6.2 this takes time for each connection, so INFO must not call it.
 uint64_t resident_bytes();
 
 // How many files and sockets this process may have open. raise: as many as the system lets it.

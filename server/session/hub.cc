@@ -56,12 +56,21 @@ void SessionHub::set_settings(const SharedSettings& changed) {
   slow_log.shorten(settings.slowlog_max_len);
 }
 
-void SessionHub::add(Session& session) { sessions_.emplace(session.id(), &session); }
+void SessionHub::add(Session& session) { census.add(session.id(), session); }
 
 void SessionHub::remove(uint64_t id) {
-  sessions_.erase(id);
+  census.remove(id);
   local_owners_.erase(id);
   listeners.forget(id);
+}
+
+void SessionHub::recount(const Session& session) {
+  ClientCensus::States states;
+  states[ClientCensus::kBlocked] = session.blocked();
+  states[ClientCensus::kPostponed] = session.postponed();
+  states[ClientCensus::kSubscribed] = session.client().subscribed;
+  states[ClientCensus::kWatching] = !session.client().transaction.watched().empty();
+  census.report(session.id(), states);
 }
 
 void SessionHub::deliver(uint64_t id, uint64_t sequence, std::string_view reply, Instant at) {
@@ -79,13 +88,13 @@ void SessionHub::go_on_with_queued(uint64_t id) {
 }
 
 Session* SessionHub::find(uint64_t id) const {
-  const auto found = sessions_.find(id);
-  return found == sessions_.end() ? nullptr : found->second;
+  const auto found = sessions().find(id);
+  return found == sessions().end() ? nullptr : found->second;
 }
 
 std::vector<Session*> SessionHub::in_order() const {
   std::vector<Session*> out;
-  for (const auto& [id, session] : sessions_) out.push_back(session);
+  for (const auto& [id, session] : sessions()) out.push_back(session);
   std::sort(out.begin(), out.end(), [](const Session* a, const Session* b) { return a->id() < b->id(); });
   return out;
 }
@@ -153,16 +162,6 @@ void SessionHub::resume_postponed() {
     session->resume();
     notify_owner(session->id());
   }
-}
-
-size_t SessionHub::blocked() const {
-  return static_cast<size_t>(
-      std::ranges::count_if(sessions_, [](const auto& entry) { return entry.second->blocked(); }));
-}
-
-size_t SessionHub::postponed() const {
-  return static_cast<size_t>(
-      std::count_if(sessions_.begin(), sessions_.end(), [](const auto& entry) { return entry.second->postponed(); }));
 }
 
 }  // namespace cairn::server

@@ -27,6 +27,7 @@
 #include "server/session/shared/cross_slot_scripts.h"
 #include "server/session/shared/scan_share.h"
 #include "server/session/shared/script_cache.h"
+#include "server/session/stats/client_census.h"
 #include "server/session/stats/command_stats.h"
 #include "server/session/stats/key_sample.h"
 #include "server/session/stats/latency.h"
@@ -110,6 +111,7 @@ class SessionHub {
   LatencyMonitor latency;
   KeySample key_sample;
   ClientLimitMetrics limits;
+  ClientCensus census;
   InputMemory input_memory;
   ClusterClientDetector cluster_clients;
   ScanShare scan_share;
@@ -143,6 +145,7 @@ class SessionHub {
 
   void add(Session& session);
   void remove(uint64_t id);
+  void recount(const Session& session);  // Call this when a state that the census counts may have changed.
   // Until remove(), notify_owner() calls `wake` for this session, in place of `output_ready`.
   void set_local_owner(uint64_t id, std::function<void()> wake) { local_owners_[id] = std::move(wake); }
   // Tells the owner of a session that the session may have new output, more to run, or wants to close.
@@ -150,7 +153,7 @@ class SessionHub {
     if (!local_owners_.empty() && local_owners_.contains(id)) return local_owners_.at(id)();
     if (output_ready) output_ready(id);
   }
-  const std::unordered_map<uint64_t, Session*>& sessions() const { return sessions_; }
+  const std::unordered_map<uint64_t, Session*>& sessions() const { return census.sessions(); }
   Session* find(uint64_t id) const;
   void deliver(uint64_t id, uint64_t sequence, std::string_view reply, Instant at = 0);  // unless the client is gone
   void go_on_with_queued(uint64_t id);     // Starts the commands that the session has taken back, unless it is gone.
@@ -175,13 +178,11 @@ class SessionHub {
     return pause_.mode == PauseMode::kAll ||
            (pause_.mode == PauseMode::kWrites && (spec.flags & (kWrite | kSendsMessages)) != 0);
   }
-  size_t blocked() const;    // by a command or by a pause
-  size_t postponed() const;  // connections that wait for the end of a pause
+  size_t postponed() const { return census.count(ClientCensus::kPostponed); }
 
  private:
   mutable FixedParameters fixed_;
   Parameters* parameters_ = &fixed_;
-  std::unordered_map<uint64_t, Session*> sessions_;
   std::map<uint64_t, std::function<void()>> local_owners_;
   struct Pause {
     PauseMode mode = PauseMode::kNone;

@@ -44,6 +44,7 @@ void PushSender::end_moved_shard_subscription(const std::string& channel) {
   hub_.listeners.unsubscribe(client_.id, Topic::kShardChannel, channel);
   const auto count = [&](Topic topic) { return hub_.listeners.subscriptions().of(client_.id, topic).size(); };
   client_.subscribed = count(Topic::kChannel) + count(Topic::kPattern) + count(Topic::kShardChannel) > 0;
+  hub_.recount(session_);
   std::string text;
   RespWriter notice(text, client_.proto);
   notice.push(3);

@@ -95,7 +95,11 @@ size_t Session::recount_replies() {
 }
 
 void Session::deliver(uint64_t sequence, std::string_view bytes, Instant at) {
-  if (!sender_.deliver(sequence, bytes, at)) return;
+  // Only the end of a barrier can unblock the session, or complete a WATCH.
+  const bool has_barrier = sender_.barrier() != Barrier::Kind::kNone;
+  const bool is_complete = sender_.deliver(sequence, bytes, at);
+  if (has_barrier) hub_.recount(*this);
+  if (!is_complete) return;
   if (!processing_) output_.set_aside();
   if (bytes.size() > WorkMemory::kUncountedBytes / 2) recount_replies();
   if (has_work() || upload_.has_begun() || sender_.order().has_step()) process();
@@ -123,7 +127,9 @@ void Session::trim() {
 }
 
 void Session::resume() {
-  if (admission_.resume()) process();
+  if (!admission_.resume()) return;
+  hub_.recount(*this);
+  process();
 }
 
 void Session::on_output_sent() {
@@ -183,6 +189,7 @@ void Session::process() {
     kill();
   }
   leave_room();
+  hub_.recount(*this);
   processing_ = false;
 }
 

@@ -162,7 +162,7 @@ class MemorySink final : public server::CommandSink, private server::ClusterPaus
   }
   Instant now() const override { return clock; }
   uint64_t wall_us() const override { return wall; }
-  server::InfoSections info_sections() const override {
+  server::InfoSections info_sections(server::Argv /*wanted*/) const override {
     return {{"server", {{"process_id", "1"}, {"tcp_port", std::to_string(port)}}},
             {"clients", {{"connected_clients", std::to_string(shared.sessions().size())}}},
             {"memory", {{"used_memory", "1"}}},

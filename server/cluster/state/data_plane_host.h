@@ -37,7 +37,7 @@ class DataPlaneHost {
   // A connection to or from the peer was lost, or could not be made.
   virtual void connection_lost(NodeId peer, Channel channel) = 0;
   virtual Topology topology() const = 0;
-  virtual InfoSections info_sections() const = 0;
+  virtual InfoSections info_sections(Argv wanted) const = 0;
 
   // These frames and calls are about the whole node.
   virtual void on_health(const PeerIdentity& from, std::string_view frame) = 0;

@@ -220,7 +220,7 @@ void reply_with_command_table(const Invocation& command, RespWriter& reply) {
 EvalStatus evaluate_info(EvalContext& ctx, Argv argv, bool is_standalone) {
   const RowView& rows = ctx.rows;
   InfoReport report = rows.captured_info;
-  // Collecting the figures visits every connection, and some scripts ask INFO for the version in each call.
+  // Collecting all figures takes longer than most scripts, and some scripts ask INFO for the version in each call.
   const bool counts_keys = argv.size() > 1 && equals_ignoring_case(argv[1], "KEYSPACE");
   if (!report && rows.server != nullptr && rows.server->capture_info) {
     report = rows.server->capture_info(rows.range != nullptr ? rows.range->keyspace_id : ctx.keyspace,

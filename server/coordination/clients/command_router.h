@@ -84,7 +84,7 @@ class CommandRouter final : DataPlanePart, public CommandSink {
   void check_for_clock_jump() override { loop_.check_for_clock_jump(); }
   Instant now() const override { return loop_.now(); }
   uint64_t wall_us() const override { return loop_.own_clock().wall_us(); }
-  InfoSections info_sections() const override { return host_.info_sections(); }
+  InfoSections info_sections(Argv wanted) const override { return host_.info_sections(wanted); }
   SessionHub& hub() override { return hub_; }
   std::string_view requirepass() const override;
 

@@ -1,4 +1,5 @@
 // CLIENT: this connection and the others. LIST, UNBLOCK, KILL USER and KILL ID of a plain client reach all nodes.
+#include <algorithm>
 #include <optional>
 
 #include "server/commands/acl/user_table.h"
@@ -21,6 +22,16 @@ bool is_client_type(std::string_view type) {
   return equals_ignoring_case(type, "NORMAL") || equals_ignoring_case(type, "MASTER") ||
          equals_ignoring_case(type, "REPLICA") || equals_ignoring_case(type, "SLAVE") ||
          equals_ignoring_case(type, "PUBSUB");
+}
+
+// Sorting all sessions first, as SessionHub::in_order() does, would take most of the time.
+std::vector<Session*> matching_sessions(const SessionHub& hub, const std::function<bool(const Session&)>& matches) {
+  std::vector<Session*> found;
+  for (const auto& [id, session] : hub.sessions()) {
+    if (matches(*session)) found.push_back(session);
+  }
+  std::ranges::sort(found, {}, &Session::id);
+  return found;
 }
 
 // Which connections CLIENT KILL means.
@@ -129,8 +140,7 @@ std::optional<std::string> listed_clients(const SessionHub& hub, Argv argv, Resp
     listed = hub.in_order();
   } else if (argv.size() == 4 && equals_ignoring_case(argv[2], "TYPE")) {
     if (!is_client_type(argv[3])) return fail(quoted_error("ERR Unknown client type '", argv[3]));
-    listed = hub.in_order();
-    std::erase_if(listed, [&](const Session* session) { return !is_of_type(*session, argv[3]); });
+    listed = matching_sessions(hub, [&](const Session& session) { return is_of_type(session, argv[3]); });
   } else if (argv.size() > 3 && equals_ignoring_case(argv[2], "ID")) {
     for (const std::string_view text : argv.subspan(3)) {
       int64_t id = 0;
@@ -198,8 +208,10 @@ void list(const ConnectionCall& call) {
 // `asking` is null if the command has come from another node.
 int64_t kill_clients(SessionHub& hub, const KillFilter& filter, ClientState* asking, Instant now) {
   int64_t killed = 0;
-  for (Session* session : hub.in_order()) {
-    if (!filter.matches(*session, asking != nullptr ? asking->id : 0, now)) continue;
+  const uint64_t me = asking != nullptr ? asking->id : 0;
+  const auto matches = [&](const Session& session) { return filter.matches(session, me, now); };
+  for (Session* session : filter.id ? std::vector{hub.find(*filter.id)} : matching_sessions(hub, matches)) {
+    if (session == nullptr || !matches(*session)) continue;
     ++killed;
     hub.limits.killed.add();
     if (asking != nullptr && session->id() == asking->id) {

@@ -21,25 +21,24 @@ constexpr std::array<std::pair<std::string_view, int>, 4> kModules{
 struct Section {
   std::string_view name;
   std::string_view title;
-  bool by_default;
 };
 constexpr auto kSections = std::to_array<Section>({
-    {"server", "Server", true},
-    {"clients", "Clients", true},
-    {"memory", "Memory", true},
-    {"persistence", "Persistence", true},
-    {"stats", "Stats", true},
-    {"replication", "Replication", true},
-    {"cpu", "CPU", true},
-    {"modules", "Modules", true},
-    {"commandstats", "Commandstats", false},
-    {"errorstats", "Errorstats", true},
-    {"latencystats", "Latencystats", false},
-    {"cluster", "Cluster", true},
-    {"keyspace", "Keyspace", true},
+    {"server", "Server"},
+    {"clients", "Clients"},
+    {"memory", "Memory"},
+    {"persistence", "Persistence"},
+    {"stats", "Stats"},
+    {"replication", "Replication"},
+    {"cpu", "CPU"},
+    {"modules", "Modules"},
+    {"commandstats", "Commandstats"},
+    {"errorstats", "Errorstats"},
+    {"latencystats", "Latencystats"},
+    {"cluster", "Cluster"},
+    {"keyspace", "Keyspace"},
 });
 
-using Fields = std::vector<std::pair<std::string, std::string>>;
+using Fields = InfoFields;
 
 Fields& section_of(InfoSections& sections, std::string_view name) {
   for (auto& [section, fields] : sections) {
@@ -55,7 +54,7 @@ void fill_in(Fields& fields, std::string_view name, std::string_view value) {
   fields.emplace_back(name, value);
 }
 
-void add_stats(InfoSections& sections, const CommandStats& stats) {
+void add_stats(InfoSections& sections, const CommandStats& stats, Argv wanted) {
   Fields calls, times, errors;
   const auto add = [&](const CommandSpec& spec, const SubcommandSpec* sub) {
     const CommandStats::Entry& entry = stats.of(spec, sub);
@@ -74,7 +73,9 @@ void add_stats(InfoSections& sections, const CommandStats& stats) {
     times.emplace_back("latency_percentiles_usec_" + name,
                        "p50=" + quantile(0.5) + ",p99=" + quantile(0.99) + ",p99.9=" + quantile(0.999));
   };
-  for (const auto& [spec, sub, words] : with_subcommands(command_table())) add(*spec, sub);
+  if (is_info_section_wanted(wanted, "commandstats") || is_info_section_wanted(wanted, "latencystats")) {
+    for (const auto& [spec, sub, words] : with_subcommands(command_table())) add(*spec, sub);
+  }
   for (const auto& [kind, count] : stats.errors)
     errors.emplace_back("errorstat_" + kind, "count=" + std::to_string(count));
   section_of(sections, "commandstats") = std::move(calls);
@@ -102,8 +103,9 @@ void add_size_limit(Fields& memory, const KeyspaceLimits& limits, KeyspaceId key
 // A script cannot wait for other nodes, so the keys are counted from the replicas of this one, as inside MULTI.
 InfoReport capture_info_report(CommandSink& sink, KeyspaceId keyspace) {
   const SessionHub& hub = sink.hub();
-  const auto sections = std::make_shared<InfoSections>(collect_info_sections(sink, keyspace));
-  if (hub.stats != nullptr) add_stats(*sections, *hub.stats);
+  constexpr std::array<std::string_view, 1> kEverything{"everything"};
+  const auto sections = std::make_shared<InfoSections>(collect_info_sections(sink, keyspace, kEverything));
+  if (hub.stats != nullptr) add_stats(*sections, *hub.stats, kEverything);
   if (hub.peers != nullptr)
     section_of(*sections, "keyspace") =
         keyspace_info_fields(hub.peers->count_keys_here(), *hub.keyspaces.database_zero);
@@ -140,12 +142,24 @@ void write_modules(RespWriter& reply) {
   }
 }
 
-InfoSections collect_info_sections(CommandSink& sink, KeyspaceId keyspace) {
+bool is_info_section_wanted(Argv wanted, std::string_view section) {
+  const bool by_default = section != "commandstats" && section != "latencystats";
+  if (wanted.empty()) return by_default;
+  for (const std::string_view word : wanted) {
+    const std::string name = ascii_lower(word);
+    if (name == section || name == "everything") return true;
+    if (name == "all" ? section != "modules" : name == "default" && by_default) return true;
+  }
+  return false;
+}
+
+InfoSections collect_info_sections(CommandSink& sink, KeyspaceId keyspace, Argv wanted) {
   const SessionHub& hub = sink.hub();
-  InfoSections sections = sink.info_sections();
+  InfoSections sections = sink.info_sections(wanted);
   Fields& server = section_of(sections, "server");
   server.emplace(server.begin(), "redis_version", kRedisVersion);
-  if (hub.size_limits != nullptr) add_size_limit(section_of(sections, "memory"), *hub.size_limits, keyspace);
+  if (hub.size_limits != nullptr && is_info_section_wanted(wanted, "memory"))
+    add_size_limit(section_of(sections, "memory"), *hub.size_limits, keyspace);
   return sections;
 }
 
@@ -189,32 +203,25 @@ std::string info_text(InfoSections sections, Argv wanted, bool whole, const Comm
   fill_in(section_of(sections, "persistence"), "loading", "0");
   fill_in(section_of(sections, "replication"), "role", "master");
   fill_in(section_of(sections, "cluster"), "cluster_enabled", whole ? "0" : "1");
-  for (const auto& [name, version] : kModules) {
-    section_of(sections, "modules")
-        .emplace_back("module", "name=" + std::string(name) + ",ver=" + std::to_string(version) +
-                                    ",api=1,filters=0,usedby=[],using=[],options=[]");
+  if (is_info_section_wanted(wanted, "modules")) {
+    for (const auto& [name, version] : kModules) {
+      section_of(sections, "modules")
+          .emplace_back("module",
+                        fmt::format("name={},ver={},api=1,filters=0,usedby=[],using=[],options=[]", name, version));
+    }
   }
-  if (stats != nullptr) add_stats(sections, *stats);
-
-  const auto asked = [&](std::string_view name) {
-    return std::ranges::any_of(wanted, [&](std::string_view text) { return ascii_lower(text) == name; });
-  };
-  const bool all = asked("all") || asked("everything");
-  const bool by_default = all || wanted.empty() || asked("default");
-  const bool modules = asked("everything") || wanted.empty() || asked("default");
+  if (stats != nullptr) add_stats(sections, *stats, wanted);
 
   std::string text;
   for (const Section& section : kSections) {
-    const bool in_group = section.name == "modules" ? modules : section.by_default ? by_default : all;
-    if (!in_group && !asked(section.name)) continue;
+    if (!is_info_section_wanted(wanted, section.name)) continue;
     for (const auto& [name, fields] : sections) {
       if (name == section.name) append_section(text, section.title, fields);
     }
   }
   for (const auto& [name, fields] : sections) {
-    const bool known =
-        std::any_of(kSections.begin(), kSections.end(), [&](const Section& section) { return section.name == name; });
-    if (known || name.empty() || (!by_default && !asked(name))) continue;
+    if (name.empty() || !is_info_section_wanted(wanted, name) || std::ranges::contains(kSections, name, &Section::name))
+      continue;
     std::string title = name;
     if (title[0] >= 'a' && title[0] <= 'z') title[0] = static_cast<char>(title[0] - 32);
     append_section(text, title, fields);

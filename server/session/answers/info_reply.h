@@ -17,8 +17,9 @@ namespace cairn::server {
 // are filled in if `sections` lacks them. `stats` may be null.
 std::string info_text(InfoSections sections, Argv wanted, bool whole, const CommandStats* stats);
 
-// Returns the sections of the sink with the Redis version, and with the size limit of the keyspace.
-InfoSections collect_info_sections(CommandSink& sink, KeyspaceId keyspace);
+bool is_info_section_wanted(Argv wanted, std::string_view section);  // `wanted` is as for info_text().
+// Returns the wanted sections of the sink with the Redis version, and with the size limit of the keyspace.
+InfoSections collect_info_sections(CommandSink& sink, KeyspaceId keyspace, Argv wanted);
 // Returns the lines of the section `keyspace`, as names and values.
 std::vector<std::pair<std::string, std::string>> keyspace_info_fields(const KeyCounts& counts,
                                                                       const DatabaseZero& database);

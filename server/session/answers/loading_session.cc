@@ -43,7 +43,7 @@ bool LoadingSink::execute(const CommandSpec&, Argv, KeyPlace, ReplySlot, int, Re
   return true;
 }
 
-InfoSections LoadingSink::info_sections() const {
+InfoSections LoadingSink::info_sections(Argv /*wanted*/) const {
   const auto [loaded, total] = progress_();
   const uint64_t took_ms = clock_.wall_ms() - std::min(clock_.wall_ms(), since_ms_);
   const uint64_t left_s = loaded == 0 ? 0 : (total - loaded) * took_ms / loaded / 1000;

@@ -41,7 +41,7 @@ class LoadingSink final : public CommandSink {
   Topology topology() const override { return {}; }
   Instant now() const override { return clock_.now(); }
   uint64_t wall_us() const override { return clock_.wall_ms() * 1000; }
-  InfoSections info_sections() const override;
+  InfoSections info_sections(Argv wanted) const override;
   SessionHub& hub() override { return hub_; }
   std::string_view requirepass() const override { return requirepass_; }
 

@@ -1,5 +1,6 @@
 // MEMORY STATS and DOCTOR: what of INFO memory answers them. MEMORY USAGE runs on the key's leader.
 #include <algorithm>
+#include <array>
 #include <charconv>
 
 #include "base/units.h"
@@ -7,7 +8,6 @@
 #include "server/session/session.h"
 
 namespace cairn::server {
-namespace {}  // namespace
 
 uint64_t info_number(const InfoSections& sections, std::string_view name) {
   for (const auto& [section, fields] : sections) {
@@ -22,9 +22,9 @@ uint64_t info_number(const InfoSections& sections, std::string_view name) {
 }
 
 void answer_memory(const ConnectionCall& call) {
-  const InfoSections facts = call.sink.info_sections();
-  uint64_t clients = 0;
-  for (const auto& [id, session] : call.hub.sessions()) clients += session->memory_bytes();
+  constexpr std::array<std::string_view, 1> kWanted{"memory"};
+  const InfoSections facts = call.sink.info_sections(kWanted);
+  const uint64_t clients = info_number(facts, "mem_clients_normal");
   const uint64_t memory = info_number(facts, "used_memory");
   const uint64_t peak = std::max(memory, info_number(facts, "used_memory_peak"));
   const uint64_t memtables = info_number(facts, "mem_memtables");

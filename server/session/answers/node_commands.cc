@@ -2,6 +2,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 
 #include "base/ascii.h"
 #include "server/commands/info/command_info.h"
@@ -27,7 +28,10 @@ std::string with_key_counts(std::string text, const KeyCounts& counts, const Dat
 
 void info(const ConnectionCall& call) {
   if (call.client.sentinel_port) return answer_sentinel_info(call);
-  std::string text = info_text(collect_info_sections(call.sink, call.client.selected.keyspace), call.argv.subspan(1),
+  // The session reports only at the end of its input, and an earlier command in that may have changed its state.
+  if (const Session* session = call.hub.find(call.client.id)) call.hub.recount(*session);
+  const Argv wanted = call.argv.subspan(1);
+  std::string text = info_text(collect_info_sections(call.sink, call.client.selected.keyspace, wanted), wanted,
                                sees_standalone(call.client, call.sink), call.stats);
   if (!text.contains(kKeyspaceTitle) || !call.sees_all_nodes()) return call.reply.verbatim(text);
   Peers& peers = *call.hub.peers;
@@ -46,9 +50,10 @@ void info(const ConnectionCall& call) {
 // What INFO replication says.
 void role(const ConnectionCall& call) {
   if (call.client.sentinel_port) return answer_sentinel_role(call);
+  constexpr std::array<std::string_view, 1> kWanted{"replication"};
   call.reply.array(3);
   call.reply.bulk("master");
-  call.reply.integer(static_cast<int64_t>(info_number(call.sink.info_sections(), "master_repl_offset")));
+  call.reply.integer(static_cast<int64_t>(info_number(call.sink.info_sections(kWanted), "master_repl_offset")));
   call.reply.array(0);
 }
 

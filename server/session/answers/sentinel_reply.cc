@@ -193,7 +193,8 @@ void answer_sentinel(const ConnectionCall& call) {
 
 // A sentinel has no data, so the sections about them are left out.
 void answer_sentinel_info(const ConnectionCall& call) {
-  InfoSections sections = collect_info_sections(call.sink, {});
+  constexpr std::array<std::string_view, 1> kServerSection{"server"};
+  InfoSections sections = collect_info_sections(call.sink, {}, kServerSection);
   std::erase_if(sections, [](const auto& section) { return section.first != "server"; });
   sections[0].second.emplace_back("redis_mode", "sentinel");
 

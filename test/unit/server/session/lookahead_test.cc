@@ -45,7 +45,7 @@ struct HintedSink final : CommandSink {
   Topology topology() const override { return {}; }
   Instant now() const override { return 0; }
   uint64_t wall_us() const override { return 0; }
-  InfoSections info_sections() const override { return {}; }
+  InfoSections info_sections(Argv /*wanted*/) const override { return {}; }
   SessionHub& hub() override { return sessions; }
   std::string_view requirepass() const override { return {}; }
 };
