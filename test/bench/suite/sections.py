@@ -3,8 +3,8 @@ from typing import Callable
 
 from .features import (any_keys, backups, cache, collections, connections, console, documents, failover, feeds, ill_nodes, indexes, job_queues,
                        large_commands, large_node, larger_than_memory, long_scripts, many_ranges, memory, messages, nodes_per_machine,
-                       pipelines, placement, regions, restores, scripts, security, series, sharding, socket_threads, time_windows, transfer, two_builds,
-                       two_zones)
+                       pipelines, placement, regions, restores, scripts, security, series, sharding, socket_threads, surroundings, time_windows, transfer,
+                       two_builds, two_zones)
 from .results import ETCD, REDIS_7, REDIS_8
 from .run import Run
 from .standard import counts, engine, one_node, three_nodes, uring
@@ -39,6 +39,8 @@ FEATURES = {
     "cpu": Section(two_builds.cpu_time, rounds=3, before=None),
     "idle": Section(connections.idle, rounds=3),
     "load": Section(connections.many_connections, rounds=3, seconds=6, rate=10_000),
+    "idle-connections": Section(surroundings.idle_connections, REDIS_8, REDIS_7, rounds=3, before=None),
+    "idle-workers": Section(surroundings.idle_workers, REDIS_8, REDIS_7, rounds=3, before=None),
     "slow-reader": Section(connections.slow_reader, rounds=3, seconds=6, rate=10_000),
     "any-keys": Section(any_keys.any_keys, rounds=3, seconds=1),
     "across-keyspaces": Section(any_keys.across_keyspaces, rounds=5, seconds=1),
@@ -94,6 +96,7 @@ FEATURES = {
     "scripts": Section(scripts.scripts, rounds=3),
     "endless-script": Section(scripts.endless_script, rounds=3),
     "long-scripts": Section(long_scripts.long_scripts, rounds=3),
+    "script-costs": Section(surroundings.script_costs, REDIS_8, REDIS_7, rounds=3, before=None),
     "fresh-merges": Section(long_scripts.fresh_merges, rounds=20),
     "fanout": Section(messages.fanout, rounds=3),
     "invalidation": Section(messages.invalidation, rounds=5),
