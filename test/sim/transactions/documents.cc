@@ -24,7 +24,8 @@ class Documents final : public Activity {
     if (dice < 45) return write_fresh(client);
     if (dice < 65) return churn(client);
     if (dice < 80) return race(client);
-    if (dice < 88) look_for_steady(client);
+    if (dice < 88) return look_for_steady(client);
+    if (dice < 92) count_steady(client);
   }
 
   void release_blocked(SimClient& client) override {
@@ -95,6 +96,18 @@ class Documents final : public Activity {
                                               {key, words[1]});
           }
         });
+  }
+
+  // A document that changes its colour during the query is counted once. COPY also gives churned keys the tag.
+  void count_steady(SimClient& client) {
+    tools_.requests.send(client, {"FT.SEARCH", "local", "@c:{red|blue} @s:{steady}", "LIMIT", "0", "0"}, Kind::kRead,
+                         [this, least = steady_.size()](Outcome outcome, std::string_view reply) {
+                           if (outcome != Outcome::kOk || server::take_head(reply).type != '*') return;
+                           const auto hits = static_cast<uint64_t>(server::take_head(reply).number);
+                           if (hits < least || hits > kSteady + kChurned)
+                             tools_.requests.complain(fmt::format("local counts {} of {} documents", hits, least),
+                                                      {"local"});
+                         });
   }
 
   // Each is written once, in one of several ways, and is looked for at once through another node.
@@ -183,11 +196,23 @@ class Documents final : public Activity {
     tools_.requests.send(client, search(index, query), Kind::kRead, [=, this](Outcome, std::string_view reply) {
       if (reply != *scanned) tools_.requests.complain(index + " " + query + " differs from its scan", {index});
     });
+    compare_first_hits(client, {"FT.SEARCH", index, query, "LIMIT", "0", "2"});
+    compare_first_hits(client, {"FT.SEARCH", index, query, "SORTBY", "n", "DESC", "LIMIT", "0", "1"});
     if (query != "*") return;
     tools_.requests.send(client, {"FT.INFO", index}, Kind::kRead, [=, this](Outcome, std::string_view reply) {
       if (figure(reply, "num_docs") != std::to_string(texts_in(*scanned).size()))
         tools_.requests.complain(fmt::format("{} has postings of {} documents, and its scan finds {}", index,
                                              figure(reply, "num_docs"), texts_in(*scanned).size()));
+    });
+  }
+
+  // The hits beyond the LIMIT are counted by their postings.
+  void compare_first_hits(SimClient& client, const Words& words) {
+    const auto counted = std::make_shared<std::string>();
+    tools_.requests.send(client, words, Kind::kRead, [counted](Outcome, std::string_view reply) { *counted = reply; });
+    tools_.requests.send(client, joined(words, {"BYSCAN"}), Kind::kRead, [=, this](Outcome, std::string_view reply) {
+      if (reply != *counted)
+        tools_.requests.complain(words[1] + " " + words[2] + " counts other hits than its scan", {words[1]});
     });
   }
 
