@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "base/codec.h"
-#include "server/commands/collection/row_groups.h"
+#include "server/commands/rows/row_groups.h"
 #include "sharding/key_encoding.h"
 #include "storage/rows/row_page.h"
 

@@ -14,7 +14,7 @@
 
 #include "server/commands/collection/call.h"
 #include "server/commands/collection/packed_items.h"
-#include "server/commands/collection/row_groups.h"
+#include "server/commands/rows/row_groups.h"
 
 namespace cairn::server {
 

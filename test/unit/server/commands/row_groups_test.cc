@@ -1,5 +1,5 @@
 // Sets and sorted sets whose rows are stored in groups. They are compared with the same collections in single rows.
-#include "server/commands/collection/row_groups.h"
+#include "server/commands/rows/row_groups.h"
 
 #include <fmt/format.h>
 

@@ -1,4 +1,4 @@
-#include "server/commands/collection/row_groups.h"
+#include "server/commands/rows/row_groups.h"
 
 #include <algorithm>
 #include <bit>
