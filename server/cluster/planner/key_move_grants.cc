@@ -14,7 +14,7 @@
 #include "server/cluster/state/key_move.h"
 #include "server/cluster/zones/two_zones.h"
 #include "server/commands/rows/feed.h"
-#include "server/commands/rows/level_message.h"
+#include "server/commands/rows/level.h"
 
 namespace cairn::server {
 namespace {

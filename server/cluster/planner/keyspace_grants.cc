@@ -19,7 +19,7 @@
 #include "server/commands/dump/load_marks.h"
 #include "server/commands/fence.h"
 #include "server/commands/import.h"
-#include "server/commands/rows/level_message.h"
+#include "server/commands/rows/level.h"
 #include "sharding/crowding.h"
 #include "sharding/placement.h"
 #include "sharding/ring_order.h"

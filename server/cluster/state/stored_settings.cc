@@ -4,7 +4,6 @@
 #include "server/cluster/state/directory.h"
 #include "server/cluster/state/primary_zone.h"
 #include "server/commands/rows/level.h"
-#include "server/commands/rows/level_message.h"
 
 namespace cairn::server {
 

@@ -8,7 +8,7 @@
 #include "server/commands/dump/dump.h"
 #include "server/commands/dump/rdb.h"
 #include "server/commands/import.h"
-#include "server/commands/rows/level_message.h"
+#include "server/commands/rows/level.h"
 #include "server/coordination/cut/consistent_cut_coordinator.h"
 #include "server/coordination/cut/export_gaps.h"
 #include "server/coordination/cut/export_precheck.h"

@@ -9,7 +9,6 @@
 #include "base/text.h"
 #include "server/cluster/state/node_state.h"
 #include "server/commands/rows/level.h"
-#include "server/commands/rows/level_message.h"
 #include "server/commands/transaction.h"
 #include "server/resp/error_texts.h"
 #include "server/resp/messages.h"

@@ -5,7 +5,7 @@
 #include "server/commands/databases.h"
 #include "server/commands/dump/load_marks.h"
 #include "server/commands/import.h"
-#include "server/commands/rows/level_message.h"
+#include "server/commands/rows/level.h"
 #include "server/resp/messages.h"
 #include "server/session/connection_commands.h"
 
