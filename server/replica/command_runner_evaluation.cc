@@ -131,6 +131,7 @@ ReplyDelivery CommandRunner::defer(const CommandCall& call, RespWriter& reply, O
   if (participant_.write_holder() != 0) leadership_.blocking().withdraw_early(call);
   WaitingCommand* waiting = enqueue(call, reply);
   if (waiting == nullptr) return ReplyDelivery::kWritten;
+  if (call.spec == &kLockStep) participant_.limit_wait_for_reservations(*waiting);
   const char* const pace = batches_.feed().holds_writes() ? "the feed to catch up" : "a flush";
   const char* const cause = log_full ? "space in the log" : throttled ? pace : "an earlier command on its key";
   if (!runs_long && !locked) replica_.trace_wait(call.target, cause);

@@ -38,6 +38,10 @@ bool may_have_lost_unique_values(ReplicaState& replica, const indexing::Catalog&
 // its lease left.
 constexpr Duration kLockWaitMax = kSecond;
 constexpr Duration kResolveAgainAfter = kSecond;
+// A lock request waits so long for a woken client to use its reservation. In a local network, that takes far less.
+constexpr Duration kLockWaitForReservation = 5 * kMillisecond;
+// The attempt of any blocked client may use a reservation, but one that is made later is noticed only by a timer.
+constexpr Duration kAttemptWaitForReservation = kMillisecond / 2;
 // If the open transactions do not finish within the drain time, the range accepts new ones for an equal time, and then
 // drains for twice as long.
 constexpr Duration kFirstDrain = 200 * kMillisecond, kLongestDrain = 4 * kSecond;
@@ -110,6 +114,24 @@ bool used_outdated_indexes(ReplicaState& replica, Evaluator& evaluator, const Tr
     if (sharding::is_index_row(op.key)) return true;
   }
   return false;
+}
+
+// Returns when the transaction's coordinator last confirmed that it still waits for the locks.
+Instant last_renewed_at(const std::map<std::string, Instant, std::less<>>& renewals, std::string_view id,
+                        Instant arrived) {
+  const auto renewed = renewals.find(id);
+  return renewed == renewals.end() ? arrived : std::max(arrived, renewed->second);
+}
+
+void append_awaited_keys(const BlockedClientQueues& blocked, const KeyChangeWaiters& waiters, const CommandCall& call,
+                         RespWriter& reply) {
+  if (blocked.empty() && waiters.empty()) return;
+  const TransactionStep step = TransactionStep::of(call.argv);
+  if (!RowRequest::decode(step.body).value_or(RowRequest()).wants_awaited_keys) return;
+  for (const std::string_view key : step.keys) {
+    if (blocked.is_awaited(call.place.keyspace, key) || waiters.is_awaited(call.place.keyspace, key))
+      reply.raw(RowAnswer::encode_awaited_key(key));
+  }
 }
 
 NodeId coordinator_of_transaction(std::string_view transaction) { return {Decoder(transaction).varint()}; }
@@ -230,6 +252,25 @@ void TransactionParticipant::wait_for_lock_or_fail(WaitingCommand& waiting) {
   await_release(waiting);
 }
 
+// The client for which a key is reserved may be waiting for this very transaction: for its lock in another range, or
+// behind it on their coordinator. Both would then stand still until the reservation ends by time.
+void TransactionParticipant::limit_wait_for_reservations(WaitingCommand& lock_step) {
+  if (change_waiters_.empty() || CAIRN_PLANTED("reservation-outlasts-lock-wait")) return;
+  std::vector<std::string_view> argv;
+  const CommandCall call = lock_step.command.call(argv);
+  const bool is_of_blocked_client =
+      is_lock_step(call) && RowRequest::decode(TransactionStep::of(call.argv).body).value_or(RowRequest()).watches;
+  replica_.loop.run_after(is_of_blocked_client ? kAttemptWaitForReservation : kLockWaitForReservation,
+                          runner_.with_waiting(lock_step.id, this, &TransactionParticipant::end_awaited_reservations));
+}
+
+void TransactionParticipant::end_awaited_reservations(WaitingCommand& lock_step) {
+  for (const std::string& key : queues_.keys_of(lock_step))
+    released_ = change_waiters_.end_reservations(key) || released_;
+  if (released_) replica_.touch();
+  limit_wait_for_reservations(lock_step);
+}
+
 void TransactionParticipant::await_release(WaitingCommand& waiting) {
   replica_.trace_wait(waiting.command.target(),
                       write_holder_ != 0 ? "a long script" : "the locks of another transaction");
@@ -279,7 +320,7 @@ void TransactionParticipant::prune_lock_requests(Instant now) {
     const CommandCall call = waiting.command.call(argv);
     const std::string_view transaction = is_lock_step(call) ? TransactionStep::of(call.argv).id : "";
     const bool has_locks = locks_.find(transaction) != nullptr;
-    if (has_locks || now >= last_renewed_at(transaction, waiting.arrived) + kLockWaitMax)
+    if (has_locks || now >= last_renewed_at(awaiting_, transaction, waiting.arrived) + kLockWaitMax)
       leaving.emplace_back(id, has_locks);
   }
   for (const auto& [id, tries] : leaving) {
@@ -429,7 +470,8 @@ ReplyDelivery TransactionParticipant::lock_keys_and_read(const CommandCall& call
   }
   if (holder == nullptr) holder = &locks_.add_holder({std::string(step.id), next_lock_token(), mode});
   holder->lease_end =
-      std::max(holder->lease_end, (waiting != nullptr ? last_renewed_at(step.id, waiting->arrived) : now) + kLockLease);
+      std::max(holder->lease_end,
+               (waiting != nullptr ? last_renewed_at(awaiting_, step.id, waiting->arrived) : now) + kLockLease);
   if (holder->keys.empty()) holder->keys.reserve(step.keys.size());
   for (const std::string_view key : step.keys) locks_.lock_key(*holder, key);
   // The coordinator may have a far larger budget than this node. Nothing is prepared yet, so the leader is free to
@@ -452,12 +494,6 @@ ReplyDelivery TransactionParticipant::lock_keys_and_read(const CommandCall& call
   words[0] = kRowsStep.name;
   words[3] = token;
   return read_locked_rows({&kRowsStep, words, call.place, call.proto, call.target}, reply, nullptr, may_wait);
-}
-
-// Returns when the transaction's coordinator last confirmed that it still waits for the locks.
-Instant TransactionParticipant::last_renewed_at(std::string_view id, Instant arrived) const {
-  const auto renewed = awaiting_.find(id);
-  return renewed == awaiting_.end() ? arrived : std::max(arrived, renewed->second);
 }
 
 // Whether the locks can be granted now. A kLockStep has waited in the queues, so its keys are known to be free.
@@ -498,22 +534,11 @@ ReplyDelivery TransactionParticipant::read_locked_rows(const CommandCall& call, 
   if (result.outcome == Evaluation::Outcome::kReplied) {
     holder->seen_batch = std::max(holder->seen_batch, result.seen_batch);
     if (!CAIRN_PLANTED("follower-misses-shown-rows")) shown_batch_ = std::max(shown_batch_, result.seen_batch);
-    append_awaited_keys(call, reply);
+    append_awaited_keys(runner_.blocked_clients(), change_waiters_, call, reply);
     return ReplyDelivery::kWritten;
   }
   reply.rollback(start);
   return may_wait ? runner_.conclude(call, reply, start, result, waiting) : ReplyDelivery::kDeferred;
-}
-
-void TransactionParticipant::append_awaited_keys(const CommandCall& call, RespWriter& reply) {
-  const BlockedClientQueues& blocked = runner_.blocked_clients();
-  if (blocked.empty() && change_waiters_.empty()) return;
-  const TransactionStep step = TransactionStep::of(call.argv);
-  if (!RowRequest::decode(step.body).value_or(RowRequest()).wants_awaited_keys) return;
-  for (const std::string_view key : step.keys) {
-    if (blocked.is_awaited(call.place.keyspace, key) || change_waiters_.is_awaited(call.place.keyspace, key))
-      reply.raw(RowAnswer::encode_awaited_key(key));
-  }
 }
 
 ReplyDelivery TransactionParticipant::stage_rows(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting) {
@@ -603,6 +628,8 @@ ReplyDelivery TransactionParticipant::commit_or_abort_intent(const CommandCall& 
 }
 
 ReplyDelivery TransactionParticipant::await_key_change(const CommandCall& call, RespWriter& reply) {
+  if (CAIRN_PLANTED("returned-turn-wakes-nobody") && TransactionStep::of(call.argv).body.empty())
+    return write_step_reply(reply, kStepDone);
   const size_t start = reply.size();
   (void)runner_.run_evaluator(call, reply, nullptr);
   const bool changed = reply.size() > start;

@@ -82,6 +82,7 @@ class TransactionParticipant {
   // Makes the command wait for a lock. It gets an error instead if a prepared or decided transaction has blocked it for
   // as long as the setting cluster.wait_for_leader.
   void wait_for_lock_or_fail(WaitingCommand& waiting);
+  void limit_wait_for_reservations(WaitingCommand& lock_step);  // Call this when a kLockStep has joined the queues.
   void await_release(WaitingCommand& waiting);  // The command is tried again when a lock or the write hold has ended.
 
   // Runs one step of a transaction or of a cluster-wide snapshot.
@@ -148,13 +149,12 @@ class TransactionParticipant {
                                    bool may_wait = true);
   void prune_lock_requests(Instant now);
   void try_lock_without_waiting(WaitingCommand& waiting);
-  Instant last_renewed_at(std::string_view id, Instant arrived) const;
   bool can_grant_locks(const CommandCall& call, LockMode mode, const Holder* holder);
   KeyNames consume_key_reservations(const CommandCall& step);  // Returns the keys that were reserved for this step.
   // Without `may_wait`, a step whose rows are not in memory is dropped.
   ReplyDelivery read_locked_rows(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting,
                                  bool may_wait = true);
-  void append_awaited_keys(const CommandCall& call, RespWriter& reply);
+  void end_awaited_reservations(WaitingCommand& lock_step);
   ReplyDelivery stage_rows(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
   ReplyDelivery write_intent_or_commit(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
   ReplyDelivery commit_or_abort_intent(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);

@@ -67,6 +67,8 @@ inline std::vector<std::string_view> plants() {
           "one-command-handed-back",
           "follower-misses-shown-rows",
           "follower-misses-weak-read",
+          "returned-turn-wakes-nobody",
+          "reservation-outlasts-lock-wait",
           "script-ignores-queues",
           "long-script-unchecked",
           "serve-after-split-proposed",

@@ -17,6 +17,7 @@
 #include "test/sim/directed/spread_cluster.h"
 #include "test/sim/directed/subscribers.h"
 #include "test/sim/directed/troubled_leaders.h"
+#include "test/sim/directed/workers.h"
 
 namespace cairn::sim::directed {
 namespace {
@@ -406,6 +407,7 @@ constexpr auto kDirectedScenarios = std::to_array<DirectedScenario>({
     {"planned-changes-lose-no-message", &planned_changes_lose_no_message},
     {"faults-close-subscribers-that-miss", &faults_close_subscribers_that_miss},
     {"failover-spares-other-subscribers", &failover_spares_other_subscribers},
+    {"no-job-waits-beside-an-idle-worker", &no_job_waits_beside_an_idle_worker},
 });
 
 const DirectedScenario& choose_scenario(uint64_t seed, std::string_view name) {
