@@ -3,6 +3,7 @@
 #include "base/assert.h"
 #include "base/plant.h"
 #include "server/call/cut_steps.h"
+#include "server/commands/index/index_rows.h"
 #include "server/replica/commit/change_log.h"
 #include "server/replica/leadership.h"
 #include "server/replica/waiting/stored_receipts.h"
@@ -11,13 +12,14 @@ namespace cairn::server {
 namespace {
 constexpr Duration kAfterFailedSplit = 500 * kMillisecond;
 
-// Returns the first operations of an entry that can be applied separately. `count` is the maximum on input and the
-// actual number on output. A CLEAR is never separated from the operations after it.
+// Returns the first operations of an entry that can be applied separately. `count` is the wanted number on input and
+// the actual number on output. A CLEAR is never separated from the operations after it. Nor are the postings of a
+// document from each other, or a search between two parts would find it neither by its old terms nor by its new ones.
 std::string_view leading_batch_operations(std::string_view operations, size_t& count) {
   storage::BatchReader reader(operations);
   storage::Op op;
   size_t found = 0;
-  while (found < count && reader.next(op)) {
+  while ((found < count || indexing::is_posting_row(op.key)) && reader.next(op)) {
     if (op.kind == storage::OpKind::kClear) return operations;
     ++found;
   }

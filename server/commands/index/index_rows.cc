@@ -58,6 +58,12 @@ std::optional<uint32_t> index_id_of_row(std::string_view row_key) {
   return index;
 }
 
+bool is_posting_row(std::string_view row_key) {
+  const std::string_view key_prefix = sharding::key_prefix_of(row_key), rest = row_key.substr(key_prefix.size());
+  return !key_prefix.empty() && rest.size() > 1 && rest[0] == kIndexKind &&
+         static_cast<Part>(rest[1]) == Part::kPosting;
+}
+
 std::string user_key_from_row_prefix(std::string_view key_prefix) {
   std::string name;
   // The call fails because the prefix has no row kind, but it has set `name` by then.

@@ -57,6 +57,7 @@ std::string key_for_global_index_term(uint32_t index, std::string_view term);
 inline constexpr std::string_view kTermKey = "\x01term:";
 // Returns the index to which a record or a global posting belongs, or nothing for any other row.
 std::optional<uint32_t> index_id_of_row(std::string_view row_key);
+bool is_posting_row(std::string_view row_key);  // Whether it is a posting of a local index.
 
 std::string user_key_from_row_prefix(std::string_view key_prefix);
 // The result points into `position` or `buffer`. Requires: the keyspace is not ordered.

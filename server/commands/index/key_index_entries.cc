@@ -1,7 +1,6 @@
 #include "server/commands/index/key_index_entries.h"
 
 #include <algorithm>
-#include <ranges>
 
 #include "server/commands/index/tolerance.h"
 
@@ -106,9 +105,7 @@ bool KeyIndexEntries::update_local_postings(const Segment& segment, RowView::Eff
     if (missing_) break;
     for (const std::string& term : next.removed)
       rows_.remove(segment.postings_prefix(index->id, term).append(position));
-    // A doubt_term() sorts last. It is written first, because a query may see a part of a large log entry.
-    for (const std::string& term : added | std::views::reverse)
-      rows_.put(segment.postings_prefix(index->id, term).append(position), {});
+    for (const std::string& term : added) rows_.put(segment.postings_prefix(index->id, term).append(position), {});
     if (std::ranges::binary_search(added, kLargeTerm)) rows_.put(segment.rows(Part::kStale).append(kHasLargeMark), {});
     if (record_changes) write_or_delete_term_record(rows_, record, terms, digest);
   }

@@ -167,6 +167,26 @@ TEST_CASE_METHOD(CountedHits, "counted hits: random writes leave the count and t
   }
 }
 
+TEST_CASE("counted hits: a search between the parts of a large log entry misses no document") {
+  test::QuietRange c([](size_t node, NodeOptions& options) {
+    test::QuietRange::small_limits(node, options);
+    options.replica.applied_whole_max = options.replica.applied_at_once_max = 64;
+    options.replica.operations_at_once = 1;
+  });
+  Session &writer = c.client(c.leader()), &reader = c.client(c.leader());
+  REQUIRE(c.ask(writer, {"FT.CREATE", "i", "PREFIX", "1", "d", "SCHEMA", "n", "NUMERIC"}) == "+OK\r\n");
+  for (int n = 0; n < 20; ++n) c.ask(writer, {"HSET", "d" + std::to_string(n), "n", "1"});
+  c.h.run_for(3 * kSecond);
+  for (int round = 0; round < 5; ++round) {
+    c.send(writer,
+           {test::QuietRange::long_script("for i = 0, 19 do redis.call('HINCRBY', 'd' .. i, 'n', 1) end", "k")});
+    while (c.take(writer).empty())
+      REQUIRE(c.ask(reader, {"FT.SEARCH", "i", "@n:[0 9]", "LIMIT", "0", "0"}) == "*1\r\n:20\r\n");
+    for (int search = 0; search < 100; ++search)
+      REQUIRE(c.ask(reader, {"FT.SEARCH", "i", "@n:[0 9]", "LIMIT", "0", "0"}) == "*1\r\n:20\r\n");
+  }
+}
+
 TEST_CASE("counted hits: a segment that an earlier release has built promises no doubt terms") {
   const indexing::Head old = indexing::Head::decode(
       "I\x02\x05"
