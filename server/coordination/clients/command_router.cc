@@ -163,7 +163,14 @@ CommandRouter::Admission CommandRouter::admit_queue_or_refuse(CommandCall& call,
     if (!refusal.empty()) return refuse(refusal);
   }
   if (is_placeholder_keyspace(keyspace)) return Admission::kGoesOn;
+  // The directory learns of a conversion a moment before the sessions' routes. A transaction that begins in between
+  // finds the new keyspace with its next attempt.
   if (!is_default(keyspace) && range_router_.is_keyspace_deleted(keyspace)) {
+    if (route == Way::kAcrossRanges && level() >= kDatabaseZeroLevel &&
+        range_router_.deleted_keyspace_error(keyspace) == kKeyspaceConverted) {
+      range_router_.follower_reads().passed_by(call.target.id);
+      return Admission::kGoesOn;
+    }
     reply.raw(reply_for_deleted_keyspace(range_router_, level(), call));
     return Admission::kRefused;
   }

@@ -240,7 +240,7 @@ void TransactionCoordinator::on_forwarded_reply(TransactionBatch batch, std::str
   const Outcome outcome = outcome_of(reply);
   // A range without a leader must not fail a transaction that does not need it.
   const bool is_shared_error = outcome == Outcome::kNotApplied && batch.members.size() > 1;
-  if (reply == kBatchReturned || outcome == Outcome::kRangeChanged || is_shared_error)
+  if (reply == kBatchReturned || reply == kKeyspaceConverted || outcome == Outcome::kRangeChanged || is_shared_error)
     return coordinate_here(std::move(batch));
   std::optional<BatchResult> result = decode_batch_result(reply, batch.members.size());
   if (!result) return on_failed(std::move(batch), reply.starts_with('-') ? reply : kNobodyTells);
