@@ -226,10 +226,11 @@ def total(cluster, name):
     return sum(metrics(node.admin)[name] for node in cluster.nodes)
 
 
-def reload_all(cluster):
+def change_and_reload_all(cluster, change, *arguments):
     name = 'cairn_tls_reloads_total{result="ok"}'
-    for node in cluster.nodes:
-        before = metrics(node.admin)[name]
+    counts = [metrics(node.admin)[name] for node in cluster.nodes]  # A node may find the new files before its signal.
+    change(*arguments)
+    for node, before in zip(cluster.nodes, counts):
         node.process.send_signal(signal.SIGHUP)
         wait_for(lambda: metrics(node.admin)[name] >= before + 2, "new certificates for clients and peers")
 
@@ -299,11 +300,9 @@ def rotate(cluster, certs, number, work, full):
         before = read(certs.ca)
         certs.ca_key = os.path.join(os.path.dirname(certs.dir), "ca%d.key" % number)
         for words in recipe("Renew certificates", {"certs": certs.dir, "new-ca.key": certs.ca_key})[1:]:
-            cairnd(*words)
-            reload_all(cluster)
+            change_and_reload_all(cluster, cairnd, *words)
             work()
-        write(certs.ca, read(certs.ca)[len(before):])
-        reload_all(cluster)
+        change_and_reload_all(cluster, write, certs.ca, read(certs.ca)[len(before):])
         expect(stays("PING") == b"PONG", "a connection stays")
     expect(is_refused(first.tls, old) and not is_refused(first.tls, context_for(certs.ca)), "the new authority")
     wait_for(lambda: "half-written" not in messages(first), "the end of the warning")

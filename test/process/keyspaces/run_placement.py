@@ -137,11 +137,12 @@ def grows(workspace):
 
 def joins_and_leaves(workspace):
     """A new node gets its share of replicas and a forgotten one leaves for good, without a client error."""
-    cluster = Cluster(workspace.path).start()
+    settings = {"cluster.follow_clients": False}  # On a slow machine the load pipelines, and gathering leaders moves replicas.
+    cluster = Cluster(workspace.path, 3, settings).start()
     first, second, third = cluster.nodes
     load = Load([first.client, third.client], rate=3000)
     load.start()
-    join(cluster)
+    join(cluster, settings)
     wait_for(lambda: held(cluster) == [12] * 4, "a fair share", 30)
     wait_whole(cluster)
     check_with_redis_cli(first)
