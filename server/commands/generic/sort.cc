@@ -4,6 +4,7 @@
 #include <cmath>
 
 #include "base/plant.h"
+#include "consensus/protocol.h"
 #include "server/commands/databases.h"
 #include "server/commands/field_expiries.h"
 #include "server/commands/generic/value_commands.h"
@@ -134,7 +135,7 @@ class Sort {
     }
     const std::string name = std::string(pattern.substr(0, star)).append(element).append(tail);
     if (is_key_routed_to_other_keyspace(call_.ctx, name)) {
-      call_.refuse("ERR a pattern of SORT names a key of another keyspace; nothing was changed");
+      call_.refuse(error_for_moved_key());
       return std::nullopt;
     }
     RowView& rows = call_.ctx.rows;
@@ -149,6 +150,14 @@ class Sort {
     // Move to a background thread. On the event loop, the command would restart for every key that it fetches.
     if (!call_.ok() && !lacks_rows_) call_.expect(WorkBudget::kBackground);
     return text && call_.reserve_memory(text->size()) ? std::optional<std::string>(*text) : std::nullopt;
+  }
+
+  // The client's node did not know the prefix rule yet. After kFenced it runs the command again as a transaction across
+  // keyspaces, which needs a leader and knows only database 0.
+  std::string_view error_for_moved_key() const {
+    const bool can_follow =
+        !consensus::is_convergent(call_.ctx.keyspace) && call_.ctx.rows.databases.entered <= only_database(0);
+    return can_follow ? kFenced : "ERR a pattern of SORT names a key of another keyspace; nothing was changed";
   }
 
   std::optional<std::string_view> read_value(const std::string& name, std::string_view field) {
