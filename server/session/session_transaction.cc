@@ -193,14 +193,14 @@ void TransactionCommands::queue(const Invocation& command) {
     return sender_.refuse("ERR Command not allowed inside a transaction");
   if (runs_as_script(command)) return queue_as_script(command);
   const bool of_databases = concerns_databases(spec, argv);
+  if (of_databases && flushes_selected(spec) && sender_.places().selection().number == 0 &&
+      !sink_.hub().keyspaces.database_zero->routes.empty())
+    return sender_.refuse(kFlushBesideRule);
   // The coordinator of a transaction across keyspaces knows no other database.
   if (of_databases && client_.transaction.place() == kAcrossKeyspaces &&
       (spec.session != SessionCommand::kSelect || client_.transaction.uses_other_databases()))
     return sender_.refuse(kKeysOfOtherKeyspace);
   if (of_databases && spec.session != SessionCommand::kSelect) {
-    const Selection& selected = sender_.places().selection();
-    if (flushes_selected(spec) && selected.number == 0 && !sink_.hub().keyspaces.database_zero->routes.empty())
-      return sender_.refuse(kFlushBesideRule);
     if (!is_default(client_.transaction.place().value_or(KeyPlace()).keyspace))
       return sender_.refuse(kKeysOfOtherKeyspace);
     if (flushes_selected(spec) && sink_.flush_needs_backup({})) return sender_.refuse(kFlushCannotWait);

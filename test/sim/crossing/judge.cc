@@ -6,6 +6,7 @@
 
 #include "server/call/command_sink.h"
 #include "server/call/outcome.h"
+#include "server/commands/scripting/keyless_commands.h"
 #include "server/replica/replica.h"
 #include "server/session/connection/pipeline_failure.h"
 #include "test/sim/crossing/contents.h"
@@ -349,7 +350,9 @@ bool Judge::run_atomic(Line& line, const Form& form, const Commands& unit, const
   Commands ran;
   std::vector<Reply> replies;
   for (size_t i = 0; i < unit.size(); ++i) {
-    if (is_refused(line, {unit[i]}, got.each[i], true)) {
+    // What a listing can reach depends on the other commands of its transaction.
+    if (is_refused(line, {unit[i]}, got.each[i], true) ||
+        (server::lists_keys(unit[i].spec()) && is_refused(line, unit, got.each[i], true))) {
       find(unit[i], Verdict::kRefused);
       continue;
     }

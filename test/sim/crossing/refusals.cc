@@ -80,11 +80,19 @@ bool has_node_command(const Attempt& attempt) {
 }
 bool lacks_databases(const Attempt& attempt) { return !attempt.stage.has_databases(); }
 bool keeps_database(const Attempt& attempt) { return attempt.stage.stranger_has_rule() || attempt.stage.indexed(); }
+bool has_prefix_rule(const Attempt& attempt) {
+  return attempt.stage.stranger_has_rule() || attempt.stage.by_rule() || attempt.trial.is(kMeanwhile, "prefix move") ||
+         attempt.trial.is(kMeanwhile, "prefix return");
+}
 // The keys behind a prefix rule are deleted page by page, which no transaction can do.
 bool flushes_rule_atomically(const Attempt& attempt) {
-  const Stage& stage = attempt.stage;
-  const bool has_rule = stage.stranger_has_rule() || stage.by_rule() || attempt.trial.is(kMeanwhile, "prefix move");
-  return attempt.atomic && has_rule && any_command(attempt, &Command::flushes);
+  return attempt.atomic && has_prefix_rule(attempt) && any_command(attempt, &Command::flushes);
+}
+// A listing reads the keyspaces behind the rules, and a transaction across keyspaces knows only database 0.
+bool swaps_beside_listing_of_rule(const Attempt& attempt) {
+  return attempt.atomic && has_prefix_rule(attempt) &&
+         any_command(attempt, [](const Command& command) { return server::lists_keys(command.spec()); }) &&
+         any_command(attempt, [](const Command& command) { return command.spec().name == "SWAPDB"; });
 }
 // Only the keyspace `default` has a slot map, and the shard channels lie there.
 bool is_redirected(const Attempt& attempt) {
@@ -128,6 +136,8 @@ struct Refusal {
 };
 constexpr auto kRefusals = std::to_array<Refusal>({
     {"CROSSSLOT ", &has_keys_apart},
+    {"CROSSSLOT ", &swaps_beside_listing_of_rule},
+    {"which this transaction cannot reach", &swaps_beside_listing_of_rule},
     {"the series of a rule need one slot", &has_series_apart},
     {"a key of another keyspace", &has_keys_apart},
     {"database 0 cannot be swapped", &keeps_database},

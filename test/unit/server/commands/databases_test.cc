@@ -173,5 +173,10 @@ TEST_CASE_METHOD(Databases, "database 0 is not swapped beside a prefix rule", "[
   CHECK(ask(two, {"EXISTS", "log:old"}) == ":1\r\n");
 }
 
+TEST_CASE_METHOD(Databases, "a queued FLUSHDB names the prefix rule as the cause, also behind a listing") {
+  create_keyspace({.strategy = {}, .rules = {{.prefix = "log:"}}});
+  CHECK_THAT(last_reply(zero, {{"MULTI"}, {"KEYS", "*"}, {"FLUSHDB"}}), Catch::Contains("while a prefix rule"));
+}
+
 }  // namespace
 }  // namespace cairn::server
