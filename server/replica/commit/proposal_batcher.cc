@@ -236,7 +236,9 @@ void ProposalBatcher::announce(const CommandCall& call, std::string_view operati
   if (replica_.shape.keyspace_id == kCursorKeyspace) return;  // Clients do not see the keys of this internal keyspace.
   if (!notices.empty()) feed_.extract_feed_events(notices);
   if (!notices.empty()) send_notices_if_only_stats(call, notices);
-  if (replica_.audience->any(Topic::kChanges) && replica_.range.value != 0 && !is_key_move_write(*call.spec))
+  // Clients see neither the copies of a key move nor the rows that a transaction stages before its commit.
+  if (replica_.audience->any(Topic::kChanges) && replica_.range.value != 0 && !is_key_move_write(*call.spec) &&
+      call.spec != &kStageStep)
     add_cache_invalidations(operations, replica_.convergent(), writer_session_id(call), notices);
   if (!notices.empty())
     append_notices_to_outbox({evaluator_.pending().batch_number(), 0, call.target, std::move(notices)});

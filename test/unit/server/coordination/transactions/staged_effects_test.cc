@@ -70,6 +70,17 @@ TEST_CASE_METHOD(SetAboveEntry,
   CHECK(std::ranges::count(ask(reader, {"SMEMBERS", "b"}), '$') == (loses_origin ? 1001 : 3001));
 }
 
+TEST_CASE_METHOD(SetAboveEntry, "a RENAME that is staged in pieces invalidates its target once") {
+  Session& cache = client(*nodes[1]);
+  ask(cache, {"HELLO", "3"});
+  REQUIRE(ask(cache, {"CLIENT", "TRACKING", "ON", "BCAST", "PREFIX", "b"}) == "+OK\r\n");
+  h.run_for(kSecond);
+  take(cache);
+  CHECK(ask(client(*nodes[0]), {"RENAME", "a", "b"}) == "+OK\r\n");
+  h.run_for(kSecond);
+  CHECK(take(cache) == ">2\r\n$10\r\ninvalidate\r\n*1\r\n$1\r\nb\r\n");
+}
+
 TEST_CASE_METHOD(SetAboveEntry, "later commands of a transaction see the elements of a large key that it has renamed") {
   Session& session = client(*nodes[0]);
   const auto exec = [&](Commands commands) {
