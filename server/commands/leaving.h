@@ -8,6 +8,7 @@
 #include <string_view>
 
 #include "server/commands/command.h"
+#include "server/commands/once.h"
 
 namespace cairn::server {
 
@@ -31,7 +32,8 @@ inline bool writes_for_client(const CommandSpec& spec) {
 // Whether this is a client's command, EXEC or script that a coordinator can run in place of a leader.
 inline bool can_run_as_transaction(const CommandSpec& spec) {
   if (!is_internal(spec.name)) return spec.place == CommandPlace::kRange || spec.place == CommandPlace::kScatter;
-  return is_exec(spec) || ((spec.flags & kRunsScripts) != 0 && spec.movable_keys.kind == MovableKeys::Kind::kCounted);
+  return is_exec(spec) || &spec == &kSettleForUserCommand ||
+         ((spec.flags & kRunsScripts) != 0 && spec.movable_keys.kind == MovableKeys::Kind::kCounted);
 }
 inline bool may_leave(const CommandSpec& spec) { return (spec.flags & kRunsScripts) != 0 || writes_for_client(spec); }
 
