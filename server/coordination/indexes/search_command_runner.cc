@@ -135,6 +135,7 @@ void SearchCommandRunner::create_index(const CommandCall& call) {
     const Index* made = index_record_of(place).find(name);
     return made == nullptr || made->percent == IndexRecord::kBuilt || !made->failure.empty();
   };
+  // NOLINTNEXTLINE(clang-analyzer-cplusplus.NewDeleteLeaks): the std::function frees its target
   auto await_build = [this, build_has_ended, deadline = loop_.now() + kBuildAwaitedFor,
                       deliver = reply_callback(call)](std::string_view reply) {
     if (reply.starts_with('-')) return deliver(reply);
