@@ -6,7 +6,6 @@
 
 #include "server/call/command_sink.h"
 #include "server/call/outcome.h"
-#include "server/commands/scripting/keyless_commands.h"
 #include "server/replica/replica.h"
 #include "server/session/connection/pipeline_failure.h"
 #include "test/sim/crossing/contents.h"
@@ -350,9 +349,8 @@ bool Judge::run_atomic(Line& line, const Form& form, const Commands& unit, const
   Commands ran;
   std::vector<Reply> replies;
   for (size_t i = 0; i < unit.size(); ++i) {
-    // What a listing can reach depends on the other commands of its transaction.
     if (is_refused(line, {unit[i]}, got.each[i], true) ||
-        (server::lists_keys(unit[i].spec()) && is_refused(line, unit, got.each[i], true))) {
+        is_refusal_for_other_command({stage_, trial_, unit, true, false, false, has_token_}, got.each[i])) {
       find(unit[i], Verdict::kRefused);
       continue;
     }

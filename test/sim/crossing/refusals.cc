@@ -13,6 +13,12 @@ namespace {
 
 bool any_command(const Attempt& attempt, const auto& test) { return std::ranges::any_of(attempt.unit, test); }
 
+bool lists_keys(const Command& command) { return server::lists_keys(command.spec()); }
+bool names_database(const Command& command) {
+  const std::string_view name = command.spec().name;
+  return name == "SWAPDB" || name == "MOVE" || (name == "COPY" && std::ranges::contains(command.words(), "DB"));
+}
+
 // Among them are keys that spoiled arguments have made, and the patterns of SORT.
 bool has_foreign_key(const Attempt& attempt) {
   return any_command(attempt, [&](const Command& command) {
@@ -89,10 +95,9 @@ bool flushes_rule_atomically(const Attempt& attempt) {
   return attempt.atomic && has_prefix_rule(attempt) && any_command(attempt, &Command::flushes);
 }
 // A listing reads the keyspaces behind the rules, and a transaction across keyspaces knows only database 0.
-bool swaps_beside_listing_of_rule(const Attempt& attempt) {
-  return attempt.atomic && has_prefix_rule(attempt) &&
-         any_command(attempt, [](const Command& command) { return server::lists_keys(command.spec()); }) &&
-         any_command(attempt, [](const Command& command) { return command.spec().name == "SWAPDB"; });
+bool lists_rule_beside_database(const Attempt& attempt) {
+  return attempt.atomic && has_prefix_rule(attempt) && any_command(attempt, &lists_keys) &&
+         any_command(attempt, &names_database);
 }
 // Only the keyspace `default` has a slot map, and the shard channels lie there.
 bool is_redirected(const Attempt& attempt) {
@@ -136,8 +141,7 @@ struct Refusal {
 };
 constexpr auto kRefusals = std::to_array<Refusal>({
     {"CROSSSLOT ", &has_keys_apart},
-    {"CROSSSLOT ", &swaps_beside_listing_of_rule},
-    {"which this transaction cannot reach", &swaps_beside_listing_of_rule},
+    {"CROSSSLOT ", &lists_rule_beside_database},
     {"the series of a rule need one slot", &has_series_apart},
     {"a key of another keyspace", &has_keys_apart},
     {"database 0 cannot be swapped", &keeps_database},
@@ -166,6 +170,10 @@ bool is_documented_refusal(const Attempt& attempt, const Reply& reply) {
   return reply.error() && std::ranges::any_of(kRefusals, [&](const Refusal& refusal) {
            return reply.text.contains(refusal.text) && refusal.when(attempt);
          });
+}
+
+bool is_refusal_for_other_command(const Attempt& attempt, const Reply& reply) {
+  return reply.error() && reply.text.contains("cannot reach") && lists_rule_beside_database(attempt);
 }
 
 }  // namespace cairn::sim::crossing
