@@ -2,6 +2,7 @@
 // step may run.
 #include "server/call/transaction_steps.h"
 
+#include "base/assert.h"
 #include "base/fields.h"
 #include "base/plant.h"
 #include "server/commands/databases.h"
@@ -330,8 +331,14 @@ std::string encode_commit_or_abort(bool commits, uint64_t writer) {
   return out;
 }
 
+namespace {
+constexpr uint8_t kDecision = 1, kIntentOfListing = 2;  // The first byte of a PrepareRequest. 0 is any other intent.
+}  // namespace
+
 std::string PrepareRequest::encode() const {
+  CAIRN_ASSERT(!(decides && has_listed));
   std::string out = encode_commit_or_abort(decides, writer);
+  if (has_listed) out.front() = kIntentOfListing;
   put_varint(out, last_version);
   for (const std::string_view part : {keys, others, effects, notices}) put_bytes(out, part);
   out += receipts;
@@ -340,8 +347,10 @@ std::string PrepareRequest::encode() const {
 
 std::optional<PrepareRequest> PrepareRequest::decode(std::string_view bytes) {
   Decoder in(bytes);
-  const PrepareRequest share{in.u8() != 0, in.varint(), in.varint(), in.bytes(),
-                             in.bytes(),   in.bytes(),  in.bytes(),  in.rest()};
+  const uint8_t kind = in.u8();
+  const PrepareRequest share{kind == kDecision, in.varint(), in.varint(),
+                             in.bytes(),        in.bytes(),  in.bytes(),
+                             in.bytes(),        in.rest(),   kind == kIntentOfListing};
   return in.ok() ? std::optional(share) : std::nullopt;
 }
 

@@ -114,6 +114,7 @@ struct PrepareRequest {
   std::string_view effects = {};
   std::string_view notices = {};
   std::string_view receipts = {};  // Encoded TransactionReceipts.
+  bool has_listed = false;         // Only in an intent: the transaction has listed the keys of this range.
 
   std::string encode() const;
   static std::optional<PrepareRequest> decode(std::string_view bytes);

@@ -163,6 +163,7 @@ void TransactionParticipant::begin() {
     Holder& holder = locks_.add_holder({id, {}, LockMode::kExclusive, due});
     for (const std::string& key : record.keys) locks_.lock_key(holder, key);
     convert_locks_to_intent(holder, record.others.front(), record.receipts);
+    if (record.has_listed) locks_.block_all_writes(holder);
   }
 }
 
@@ -596,6 +597,7 @@ ReplyDelivery TransactionParticipant::write_intent_or_commit(const CommandCall& 
   replica_.trace(call.target, {request->decides ? TraceStepKind::kDecided : TraceStepKind::kPrepared});
   if (!request->decides) {
     convert_locks_to_intent(*holder, others.empty() ? "" : others.front(), request->receipts);
+    if (request->has_listed) locks_.block_all_writes(*holder);
   } else {
     result.seen_batch = std::max(result.seen_batch, log_receipts(request->receipts));
     const Instant now = replica_.loop.now();

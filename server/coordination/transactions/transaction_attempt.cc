@@ -593,9 +593,11 @@ void TransactionAttempt::send_prepare(size_t share, ReplyDone done) {
     if (other != share && !skips_intents_ && (decides || other == anchor_))
       put_bytes(other_keys, encode_range_key(plan_.id, shares_[other].range_key()));
   }
-  const std::string body = PrepareRequest{decides,    plan_.writer,         part.last_version, keys,
-                                          other_keys, part.effects.bytes(), part.notices,      part.receipts}
-                               .encode();
+  const bool has_listed = sent.has_listed && !decides && evaluator().facts().level >= kPipelineRunsLevel;
+  const std::string body =
+      PrepareRequest{decides,      plan_.writer,  part.last_version, keys, other_keys, part.effects.bytes(),
+                     part.notices, part.receipts, has_listed}
+          .encode();
   const std::vector<std::string> words = optional_step_arguments(sent);
   const std::vector<std::string_view> views(words.begin(), words.end());
   const bool takes_room = plan_.takes_room || evaluator().cache.took_room;

@@ -54,6 +54,7 @@ void Intents::add_transaction_record(std::string_view id, std::string_view row) 
   Record& record = records_[std::string(id)];
   record.decides = request->decides;
   record.receipts = request->receipts;
+  record.has_listed = request->has_listed;
   for (Decoder in(request->keys); !in.at_end();) record.keys.emplace_back(in.bytes());
   for (Decoder in(request->others); !in.at_end();) record.others.emplace_back(in.bytes());
   if (record.decides) return;

@@ -21,6 +21,7 @@ class Intents {
     bool decides = false;
     std::vector<std::string> keys, others;  // PrepareRequest::keys and PrepareRequest::others, decoded.
     std::string receipts;
+    bool has_listed = false;  // As in PrepareRequest.
   };
   using Records = std::map<std::string, Record, std::less<>>;  // The map's key is the id of the transaction.
 

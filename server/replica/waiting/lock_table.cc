@@ -14,12 +14,12 @@ LockTable::Holder* LockTable::find(std::string_view id) {
 const LockTable::Holder* LockTable::conflicting_holder(std::string_view key, bool reads, const Holder* asking) const {
   if (whole_ != nullptr) return whole_ == asking ? nullptr : whole_;
   if (reads && shared_ == holders_.size()) return nullptr;
-  const auto found = by_key_.find(key);
-  if (found == by_key_.end()) return nullptr;
-  for (const Holder* holder : found->second) {
-    if (holder != asking) return reads && holder->mode == LockMode::kShared ? nullptr : holder;
+  if (const auto found = by_key_.find(key); found != by_key_.end()) {
+    for (const Holder* holder : found->second) {
+      if (holder != asking) return reads && holder->mode == LockMode::kShared ? nullptr : holder;
+    }
   }
-  return nullptr;
+  return reads || blocks_writes_ == asking ? nullptr : blocks_writes_;
 }
 
 bool LockTable::has_lock_on_key(const Holder& holder, std::string_view key) const {
@@ -52,6 +52,11 @@ void LockTable::downgrade_to_key_locks(Holder& holder) {
   holder.mode = LockMode::kExclusive;
 }
 
+void LockTable::block_all_writes(const Holder& holder) {
+  CAIRN_ASSERT(blocks_writes_ == nullptr && holder.intent_order != 0);
+  blocks_writes_ = &holder;
+}
+
 void LockTable::remove_holder_and_locks(const Holder& holder) {
   CAIRN_ASSERT_MSG(holder.intent_order == 0 || holder.mode == LockMode::kExclusive,
                    "an intent has only exclusive locks, which no write may break");
@@ -62,6 +67,7 @@ void LockTable::remove_holder_and_locks(const Holder& holder) {
     if (found->second.empty()) by_key_.erase(found);
   }
   if (whole_ == &holder) whole_ = nullptr;
+  if (blocks_writes_ == &holder) blocks_writes_ = nullptr;
   CAIRN_ASSERT(holder.mode != LockMode::kShared || shared_ > 0);
   if (holder.mode == LockMode::kShared) --shared_;
   holders_.erase(holders_.find(holder.id));

@@ -66,12 +66,17 @@ class LockTable {
   void lock_key(Holder& holder, std::string_view key);  // Locks the key. Requires: no other holder is in the way.
   // Turns a lock on the whole range into exclusive locks on the keys that the holder has taken.
   void downgrade_to_key_locks(Holder& holder);
+  // For the intent of a transaction that has listed the range's keys. A write of any key would come after that
+  // transaction. A client could then see this write, and still miss the transaction in its anchor, where followers and
+  // reads without locks know nothing of it before the commit. Requires: no other holder blocks all writes.
+  void block_all_writes(const Holder& holder);
   void remove_holder_and_locks(const Holder& holder);  // Releases all locks of the holder, and destroys it.
 
  private:
   Holders holders_;
   std::unordered_map<std::string, boost::container::small_vector<const Holder*, 2>, KeyHash, std::equal_to<>> by_key_;
   const Holder* whole_ = nullptr;
+  const Holder* blocks_writes_ = nullptr;
   size_t shared_ = 0;  // The number of holders whose mode is kShared.
 };
 

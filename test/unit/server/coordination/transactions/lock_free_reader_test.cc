@@ -302,5 +302,23 @@ TEST_CASE_METHOD(LeadersOnAllNodes, "MGET goes on at the next leader when a node
   CHECK(replies(session, 1)[0] == thrice(test::bulk("v")));
 }
 
+// Otherwise an MGET could show the new key without the script's write, although the script has not seen that key.
+TEST_CASE_METHOD(LeadersOnAllNodes, "no key appears in a range that a script has listed before the script commits") {
+  Session &script = connect(0), &writer = connect(1);
+  const std::string created = key_on[1] + "-new";
+  const Replica& listed = replica_of(1, key_on[1]);
+  const LogIndex before = listed.core().last_index();
+  send(script, {{"EVAL", "return redis.call('SET', KEYS[1], #redis.call('KEYS', '*'))", "1", key_on[0]}});
+  REQUIRE(h.run_until([&] { return listed.core().last_index() > before; }));
+  cut_one_way(*nodes[1], *nodes[0]);  // The coordinator does not hear that the intent is stored.
+  CHECK(prompt_reply(writer, {"GET", created}) == "$-1\r\n");
+  send(writer, {{"SET", created, "v"}});
+  wait(50 * kMillisecond);
+  CHECK(take(writer).empty());
+  stop(*nodes[0]);
+  CHECK(receive(writer) == "+OK\r\n");
+  CHECK(ask(writer, {"GET", key_on[0]}) == "$-1\r\n");
+}
+
 }  // namespace
 }  // namespace cairn::server
