@@ -20,6 +20,7 @@
 #include "server/resp/error_texts.h"
 #include "server/resp/messages.h"
 #include "server/resp/script_error.h"
+#include "sharding/range_descriptor.h"
 #include "sharding/slot.h"
 
 namespace cairn::server {
