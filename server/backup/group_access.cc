@@ -1,10 +1,14 @@
 #include "server/backup/group_access.h"
 
+#include <fcntl.h>
+#include <fmt/format.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include <cerrno>
+#include <cstdio>
+#include <filesystem>
 #include <system_error>
 
 namespace cairn::server::backup {
@@ -36,6 +40,23 @@ int mkdir_without_umask(const char* path) {
   return WIFEXITED(status) ? WEXITSTATUS(status) : EINTR;
 }
 
+// Without the bit setgid, a new folder first belongs to this process's own group, and other nodes would be refused in
+// it for a moment. So it gets its name only after its group. False: the folder was not made here, for example because
+// another node was faster, or because the file system, like NFS, cannot rename without replacing.
+bool create_aside_and_rename(const std::filesystem::path& path, gid_t group) {
+  struct stat parent {};
+  if (::stat(path.parent_path().c_str(), &parent) != 0 || (parent.st_mode & S_ISGID) != 0 || ::getegid() == group ||
+      ::access(path.c_str(), F_OK) == 0)
+    return false;
+  const std::string aside = path.parent_path() / fmt::format(".new-{}-{}", ::geteuid(), ::gettid());
+  if (mkdir_without_umask(aside.c_str()) != 0) return false;
+  if (give_to_group(aside, group) &&
+      ::renameat2(AT_FDCWD, aside.c_str(), AT_FDCWD, path.c_str(), RENAME_NOREPLACE) == 0)
+    return true;
+  (void)::rmdir(aside.c_str());
+  return false;
+}
+
 }  // namespace
 
 std::optional<gid_t> group_that_may_write(const std::string& directory) {
@@ -47,6 +68,7 @@ std::optional<gid_t> group_that_may_write(const std::string& directory) {
 }
 
 Result<void> create_folder_for_group(const std::string& path, gid_t group) {
+  if (create_aside_and_rename(path, group)) return {};
   const int code = mkdir_without_umask(path.c_str());
   if (code == 0) (void)give_to_group(path, group);
   // A process that ignores SIGCHLD never learns how its child has ended.
