@@ -42,6 +42,8 @@ def every_part_is_named(workspace):
     with node.client_connection() as client:
         for _ in range(20):
             client.pipeline([("SET", "k%d" % i, "x" * 10000) for i in range(100)])
+        # The node adds up the buffers of its connections only from time to time.
+        wait_for(lambda: parts(node, "cairn_memory_bytes")["connections"] > 0, "the memory of the connection to be counted", 10, 0.05)
         there, named = on_disk(os.path.join(node.directory, "data")), sum(parts(node, "cairn_disk_bytes").values())
         expect(abs(there - named) < MIB, "%d bytes are on disk, %d are named" % (there, named))
         resident = metrics(node.admin)["cairn_process_resident_memory_bytes"]
