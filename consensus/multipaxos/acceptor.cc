@@ -53,8 +53,8 @@ void MultiPaxos::on_own_message(NodeId from, const Message& message) {
 // A candidate may lead if this acceptor still holds every entry that the candidate lacks.
 bool MultiPaxos::may_win(const VoteRequest& claim) const { return claim.last_index >= log_.held_from().prev(); }
 
-// After a membership change, the former voters may be the only ones that know it was chosen. So they send a snapshot to
-// a lagging candidate.
+// Around a membership change, only a former voter or a learner may still know some chosen entries. Neither can
+// campaign, so they send a snapshot to a lagging candidate.
 void MultiPaxos::lags(NodeId candidate) {
   if (self_is_voter() || damaged_ || !configuration().is_voter(candidate)) return;
   out_->need_snapshot.push_back({candidate, configuration().find(candidate)->replica});
@@ -65,7 +65,12 @@ void MultiPaxos::lags(NodeId candidate) {
 void MultiPaxos::on_prepare(NodeId from, const Prepare& prepare) {
   VoteRequest claim = prepare.claim;
   claim.transfer = claim.transfer && promise_.term <= claim.last_term;
-  if (!give_term(from, claim, prepare.from >= log_.held_from())) return;
+  const bool holds_asked_slots = prepare.from >= log_.held_from();
+  if (!give_term(from, claim, holds_asked_slots)) {
+    // A candidate that finds a membership change in phase 1 asks the new voters without a pre-vote.
+    if (!holds_asked_slots && claim.term == hard_.term) lags(from);
+    return;
+  }
   PromiseReply promise{hard_.term, prepare.from, chosen_, {}, {}};
   uint64_t bytes = 0;
   const auto add = [&](Entry slot) {

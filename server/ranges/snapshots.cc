@@ -29,7 +29,7 @@ constexpr uint32_t kDoublingsMax = 5, kRefusalsInARowMax = 5;
 const std::string kRefused = "the receiver has refused it or has failed; its log says why";
 const std::string kNoRoomThere = "the receiver has no space for it";
 
-// In Multi-Paxos a candidate may lack what only a replica that has left knows to be chosen.
+// In Multi-Paxos a candidate may lack what only a learner, or a replica that has left, knows to be chosen.
 bool may_send(const Replica* replica, const NodeState& node) {
   if (replica == nullptr) return false;
   if (is_stranded(*replica, node) && replica->applier().sound()) return true;

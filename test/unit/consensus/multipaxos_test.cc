@@ -142,6 +142,34 @@ TEST_CASE("Paxos: a leader keeps a chosen entry until a quorum has the log up to
   CHECK(g.core(1).first_index() == chosen.next());
 }
 
+TEST_CASE("Paxos: a learner whose promise is needed sends a snapshot if it has compacted what the candidate lacks") {
+  Group g(Protocol::kMultiPaxos);
+  g.elect(1);
+  g.step({1}, ChangeConfig{group_of({1, 2, 3}).voters, group_of({4}).voters});
+  g.settle();
+  g.cut = {3};
+  g.propose(1, "a");
+  const LogIndex chosen = g.proposed.index;
+  g.step({1}, ChangeConfig{group_of({1, 2, 4}).voters, {}});
+  // Only node 2 accepts the change, and only node 4 learns that "a" is chosen.
+  g.settle([&](const Packet& packet) {
+    if (const auto* reply = std::get_if<AppendReply>(&packet.message)) return reply->match > chosen;
+    const auto* accept = std::get_if<AppendRequest>(&packet.message);
+    return accept != nullptr && (packet.to == NodeId{2} ? accept->commit >= chosen : accept->prev_index >= chosen);
+  });
+  g.cut = {1};
+  const Term ballot = g.core(1).term();
+  g.step({4}, Received{{1}, AppendRequest{ballot, chosen, ballot, chosen, 0, {}}});
+  g.settle();
+  g.step({4}, Compact{chosen});
+  REQUIRE(g.core(4).first_index() == chosen.next());
+  REQUIRE(g.core(2).commit_index() < chosen);
+  g.campaign(2);
+  g.settle();
+  CHECK(g.core(2).role() != Role::kLeader);
+  CHECK(g.snapshots_needed > 0);
+}
+
 TEST_CASE("Paxos: of two proposers that duel, one leads") {
   Group g(Protocol::kMultiPaxos);
   g.step({1}, Campaign{});
