@@ -210,8 +210,11 @@ Answered enter_database(EvalContext& ctx, uint8_t database) {
 
 Answered enter_numbered(EvalContext& ctx, int64_t number, std::string_view command) {
   if (number == selected_database_number(ctx)) return std::nullopt;
-  if (!has_databases(ctx) && number >= 0 && number < kDatabases)
-    return fail(ctx, "ERR " + std::string(command) + " cannot reach another keyspace");
+  if (!has_databases(ctx) && number >= 0 && number < kDatabases) {
+    ctx.reply.error("ERR " + std::string(command) + " cannot reach another keyspace");
+    // The command may fail only because its transaction spans keyspaces. So the others must not take effect either.
+    return ctx.rows.spanned != nullptr ? EvalStatus::kRefused : EvalStatus::kDone;
+  }
   if (!has_databases(ctx) || number < 0 || number >= kDatabases) return fail(ctx, kNoSuchDatabase);
   return enter_database(ctx, static_cast<uint8_t>(number));
 }

@@ -148,6 +148,9 @@ class ScriptRun final : private lua::Host {
       calls_.count_command(command, false, std::string_view(text).substr(start));
       return true;
     }
+    if (lists_keys(*spec) && lists_unreachable_keys(command))
+      return refuse("CROSSSLOT " + std::string(spec->name) +
+                    " lists keys behind prefix rules, which this transaction cannot reach; nothing was changed");
     if ((command.flags() & kDenyOom) != 0 && !check_disk_space()) return false;
     if (has_fences_or_is_confined() && can_leave_keyspace() && needs_other_keyspace(command))
       return request_cross_range_retry();
@@ -309,13 +312,15 @@ class ScriptRun final : private lua::Host {
     return lists_keys(*command.spec) ? objection_to_listing(command) : "";
   }
 
+  // Whether the listing needs the keyspaces behind prefix rules, although its transaction cannot span keyspaces.
+  bool lists_unreachable_keys(const Invocation& command) const {
+    const bool is_of_database_zero = call_.follows_rules || selected_database_number(ctx_) == 0;
+    return is_of_database_zero && ctx_.database == 0 && !ctx_.rows.across_ranges && !can_leave_keyspace() &&
+           !known_rules()->stays_in_default(pattern_of_listing(*command.spec, command.argv));
+  }
+
   std::string objection_to_listing(const Invocation& command) const {
     const std::string_view name = command.spec->name;
-    const bool is_of_database_zero = call_.follows_rules || selected_database_number(ctx_) == 0;
-    if (is_of_database_zero && ctx_.database == 0 && !ctx_.rows.across_ranges && !can_leave_keyspace() &&
-        !known_rules()->stays_in_default(pattern_of_listing(*command.spec, command.argv)))
-      return "ERR " + std::string(name) +
-             " concerns the keyspaces behind prefix rules, which this transaction cannot reach";
     if (in_foreign_keyspace())
       return "ERR " + std::string(name) + " cannot list the selected keyspace: the transaction runs in another one";
     if (!sees_all_keys() && !has(ScriptCall::kMayLeave) && !ctx_.rows.across_ranges)

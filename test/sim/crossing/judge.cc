@@ -349,8 +349,7 @@ bool Judge::run_atomic(Line& line, const Form& form, const Commands& unit, const
   Commands ran;
   std::vector<Reply> replies;
   for (size_t i = 0; i < unit.size(); ++i) {
-    if (is_refused(line, {unit[i]}, got.each[i], true) ||
-        is_refusal_for_other_command({stage_, trial_, unit, true, false, false, has_token_}, got.each[i])) {
+    if (is_refused(line, {unit[i]}, got.each[i], true)) {
       find(unit[i], Verdict::kRefused);
       continue;
     }

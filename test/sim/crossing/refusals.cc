@@ -156,6 +156,7 @@ constexpr auto kRefusals = std::to_array<Refusal>({
     {"FLUSHDB cannot be part of a transaction while a prefix rule", &flushes_rule_atomically},
     {"DB index is out of range", &lacks_databases},
     {"cannot reach another keyspace", &lacks_databases},
+    {"cannot reach another keyspace", &lists_rule_beside_database},
     {"MOVED ", &is_redirected},
     {"Script killed by user", &is_killed},
     {"NOSCRIPT ", &names_lost_script},
@@ -170,10 +171,6 @@ bool is_documented_refusal(const Attempt& attempt, const Reply& reply) {
   return reply.error() && std::ranges::any_of(kRefusals, [&](const Refusal& refusal) {
            return reply.text.contains(refusal.text) && refusal.when(attempt);
          });
-}
-
-bool is_refusal_for_other_command(const Attempt& attempt, const Reply& reply) {
-  return reply.error() && reply.text.contains("cannot reach") && lists_rule_beside_database(attempt);
 }
 
 }  // namespace cairn::sim::crossing

@@ -15,7 +15,5 @@ struct Attempt {
   bool has_token = false;
 };
 bool is_documented_refusal(const Attempt& attempt, const Reply& reply);
-// Whether one command of a transaction may get this reply because of the other commands.
-bool is_refusal_for_other_command(const Attempt& attempt, const Reply& reply);
 
 }  // namespace cairn::sim::crossing
