@@ -156,7 +156,11 @@ ReplyDelivery ProposalBatcher::settle_read(const CommandCall& call, RespWriter& 
   if (!notices.empty()) send_notices_if_only_stats(call, notices);
   // Messages and invalidations must not leave a former leader, so they need more than a witness.
   const bool is_witnessed = call.target.is_witnessed && notices.empty();
-  uint64_t round = round_for_read(call, is_witnessed || replica_.may_read_by_lease(replica_.served_at));
+  // A script's reply has to wait until its messages have reached their channel's range (HeldReplies), and only a
+  // deferred reply can wait. So it does not use the lease.
+  const bool may_use_lease = std::ranges::none_of(notices, &Notice::is_published_by_script);
+  uint64_t round =
+      round_for_read(call, is_witnessed || (may_use_lease && replica_.may_read_by_lease(replica_.served_at)));
   // A command that waits may have to run again. Then no later read of its connection must have shown an older state,
   // and no later message must have left.
   const std::pair<uint64_t, uint64_t> connection{call.target.node.value, call.target.session()};

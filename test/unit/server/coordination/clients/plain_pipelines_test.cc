@@ -13,9 +13,10 @@ const std::string kBehind = "-" + std::string(kBehindFailure) + "\r\n";
 
 // The keys `a`, `b`, `c` and `d` lie in four ranges.
 struct SpreadKeys : test::TestCluster {
-  explicit SpreadKeys(uint32_t node_count = 3)
-      : TestCluster({.nodes = node_count}, [](size_t /*node*/, NodeOptions& options) {
+  explicit SpreadKeys(uint32_t node_count = 3, bool lease_reads = false)
+      : TestCluster({.nodes = node_count}, [lease_reads](size_t /*node*/, NodeOptions& options) {
           options.balance = false;
+          options.failures.lease_reads = lease_reads;
           options.ranges = 4;
           options.wait_for_leader = 2 * kSecond;
         }) {}
@@ -60,6 +61,23 @@ TEST_CASE("the messages of a connection keep their order, also if scripts and tr
     wanted.push_back(test::request({"message", "news", text}));
     if ((number + 1) % depth == 0) cluster.ask_all(publisher, std::exchange(pipeline, {}));
   }
+  CHECK(cluster.replies(subscriber, wanted.size()) == wanted);
+}
+
+TEST_CASE("a script that only publishes is answered when its message has its place, also with a lease") {
+  SpreadKeys cluster(GENERATE(1U, 3U), GENERATE(false, true));
+  const std::string key = GENERATE("a", "b", "c", "d"), channel = "news";
+  Session &publisher = cluster.client(cluster.leader_of(key)), &subscriber = cluster.client(*cluster.nodes.back());
+  cluster.ask(subscriber, {"SUBSCRIBE", channel});
+  SpreadKeys::Words wanted;
+  SpreadKeys::Commands pipeline;
+  for (size_t number = 0; number < 8; ++number) {
+    const std::string text = std::to_string(number);
+    pipeline.push_back({"EVAL", "redis.call('PUBLISH', ARGV[1], ARGV[2])", "1", key, channel, text});
+    if (number % 2 == 1) pipeline.back() = {"PUBLISH", channel, text};
+    wanted.push_back(test::request({"message", channel, text}));
+  }
+  cluster.ask_all(publisher, pipeline);
   CHECK(cluster.replies(subscriber, wanted.size()) == wanted);
 }
 
