@@ -92,6 +92,15 @@ std::string filter_listed_keys(std::string_view reply, const std::function<bool(
   return keys;
 }
 
+// Returns the reply of RANDOMKEY, given that of KEYS.
+std::string first_listed_key(std::string_view listed, int proto) {
+  if (!listed.starts_with('*')) return std::string(listed);
+  std::string bytes;
+  RespWriter reply(bytes, proto);
+  take_head(listed).children == 0 ? reply.null() : reply.bulk(take_head(listed).text);
+  return bytes;
+}
+
 bool has_merge_under_way(const Directory& directory, KeyspaceId keyspace) {
   return std::ranges::any_of(directory.with_orders(), [&](RangeId id) {
     const sharding::RangeDescriptor& row = *directory.find_range(id);
@@ -195,7 +204,9 @@ void CommandRouter::tick(Instant now) {
 
 // KEYS travels as it does inside MULTI. A client that accepts stale reads does not pay for locks, and only the pages of
 // a walk can pass a restore. With a `database`, the command lists all keyspaces that its pattern can match there.
-bool CommandRouter::list_keys_atomically(const CommandCall& call, Instant deadline, const DatabaseZero* database) {
+// With `done`, that gets the reply, and a listing of only one range is left to the caller.
+bool CommandRouter::list_keys_atomically(const CommandCall& call, Instant deadline, const DatabaseZero* database,
+                                         ReplyDone done) {
   const KeyspaceId keyspace = call.place.keyspace;
   const DatabaseZero& known = *hub_.keyspaces.database_zero;
   if (is_default(keyspace) && call.place.database == 0 && !known.stays_in_default(call.argv[1])) {
@@ -221,6 +232,7 @@ bool CommandRouter::list_keys_atomically(const CommandCall& call, Instant deadli
   CommandCall script{&kScriptReadingCommand, words, call.place, call.proto, call.target};
   const bool has_old_rows = key_moves_of(node_.directory.key_moves(), keyspace).has_old_rows;
   if (is_whole || (has_sole_range(keyspace) && !is_share && !has_old_rows && database == nullptr)) {
+    if (done) return false;
     script.place.needs_all_keys = !is_whole;
     range_router_.run_locally_or_forward(call.target.id, range_router_.range_at(script).value_or(kAnyRange), script,
                                          deadline);
@@ -229,19 +241,38 @@ bool CommandRouter::list_keys_atomically(const CommandCall& call, Instant deadli
   script.place.slot = kAcrossRanges;
   PendingTransaction transaction{.command = OwnedCommand(script), .only_reads = true};
   const bool hides_keys = database != nullptr && std::ranges::any_of(database->routes, &DatabaseZero::Route::is_hidden);
-  if (is_share || hides_keys || (has_old_rows && database == nullptr)) {
+  if (done || is_share || hides_keys || (has_old_rows && database == nullptr)) {
+    if (!done) done = [this, target = call.target](std::string_view reply) { range_router_.deliver(target, reply); };
     const auto is_wanted = [this, slots, place = call.place,
                             seen =
                                 database != nullptr ? std::optional(*database) : std::nullopt](std::string_view key) {
       return ScanShare::contains(slots, sharding::key_slot(key)) &&
              (seen ? seen->shows(seen->keyspace_of(key), key) : hub_.keyspaces.stays_in(place.keyspace, key));
     };
-    transaction.done = [this, is_wanted, target = call.target](std::string_view reply, const KeyMoments* /*moments*/) {
-      range_router_.deliver(target, filter_listed_keys(reply, is_wanted));
+    transaction.done = [is_wanted, done = std::move(done)](std::string_view reply, const KeyMoments* /*moments*/) {
+      done(filter_listed_keys(reply, is_wanted));
     };
   }
   transactions_.enqueue_for_session(std::move(transaction));
   return true;
+}
+
+// RANDOMKEY asks one range after another, so it can miss a key that is being renamed. If it finds none, an atomic KEYS
+// has the last word, which costs little in such a database.
+ReplyDone CommandRouter::receiver_of_listing(const CommandCall& call, Instant deadline) {
+  const auto restart = [this](const CommandCall& again, Instant until) { dispatch_all_ranges_command(again, until); };
+  ReplyDone deliver = database_.deliver_or_restart(call, deadline, restart);
+  if (call.spec->form != CommandForm::kRandomKey || covers_only_own_slots(call)) return deliver;
+  const CommandCall bare{call.spec, {}, call.place, call.proto, call.target};
+  return [this, bare, deliver = std::move(deliver)](std::string_view reply) {
+    if (reply != reply_for_empty_database(*bare.spec, bare.proto) || !range_router_.awaited(bare.target))
+      return deliver(reply);
+    static constexpr std::array<std::string_view, 2> kAllKeys{"KEYS", "*"};
+    const CommandCall keys{find_command(kAllKeys[0]), kAllKeys, bare.place, bare.proto, bare.target};
+    const std::optional<DatabaseZero> database = database_.database_of(keys);
+    const auto convert = [bare, deliver](std::string_view listed) { deliver(first_listed_key(listed, bare.proto)); };
+    if (!list_keys_atomically(keys, kNever, database ? &*database : nullptr, convert)) deliver(reply);
+  };
 }
 
 void CommandRouter::run_internal_key_scan(KeyPlace place, Argv argv, ReplyDone done) {
@@ -259,7 +290,6 @@ void CommandRouter::dispatch_all_ranges_command(const CommandCall& call, Instant
   std::optional<DatabaseZero> database = (call.spec->flags & kWrite) == 0 ? database_.database_of(call) : std::nullopt;
   if (call.spec->form == CommandForm::kKeys && list_keys_atomically(call, deadline, database ? &*database : nullptr))
     return;
-  const auto restart = [this](const CommandCall& again, Instant until) { dispatch_all_ranges_command(again, until); };
   if (database) {
     const auto count_default = [this, bare, deadline](const ReplyDone& done) {
       flush_or_count_next_keyspace(bare, {KeyspaceId()}, deadline, false, 0, [this, done](std::string_view reply) {
@@ -271,10 +301,9 @@ void CommandRouter::dispatch_all_ranges_command(const CommandCall& call, Instant
     };
     return database_.list(call, std::move(*database),
                           slots_of_listing(*call.spec, covers_only_own_slots(call), hub_, level(), now()),
-                          database_.deliver_or_restart(call, deadline, restart), count_default);
+                          receiver_of_listing(call, deadline), count_default);
   }
-  if (call.spec->place == CommandPlace::kWalk)
-    return run_key_scan(call, database_.deliver_or_restart(call, deadline, restart));
+  if (call.spec->place == CommandPlace::kWalk) return run_key_scan(call, receiver_of_listing(call, deadline));
   const bool flushes = (call.spec->flags & kFlushes) != 0;
   const uint64_t import = flushes && call.argv.size() > 1 ? parse_import_number(call.argv[1]) : 0;
   if (flushes && import == 0 && (needs_current_directory(node_.directory, call) || flush_guard_.may_require_backup()))
@@ -436,8 +465,7 @@ void CommandRouter::flush_or_count_next_keyspace(CommandCall call, std::vector<K
       !unsupported_consistency_error(consensus::protocol_of(keyspace), consistency).empty())
     consistency = Consistency::kDefault;
   const std::string fences = counts ? database_.known_fences_word(keyspace, DatabaseCommands::Lister::kKeyspace) : "";
-  const auto restart = [this](const CommandCall& again, Instant until) { dispatch_all_ranges_command(again, until); };
-  if (counts && !counted) counted = database_.deliver_or_restart(call, deadline, restart);
+  if (counts && !counted) counted = receiver_of_listing(call, deadline);
   all.part_for = [=, this](const sharding::RangeMap::Span& span) -> RangeBroadcast::Part {
     const KeyPlace first{{}, static_cast<uint16_t>(span.first_slot)};
     const auto advertised = share ? node_.directory.range_map().locate(first) : std::nullopt;

@@ -9,7 +9,7 @@ namespace {
 // Exactly one of the keys `job:a` and `job:b` exists at every moment. They lie in different ranges, unless there is
 // one.
 struct RenamedKey : test::QuietRange {
-  explicit RenamedKey(uint32_t ranges = 6, bool whole = false)
+  explicit RenamedKey(uint32_t ranges = 6, bool whole = false, int other_keys = 3000)
       : QuietRange([=](size_t /*node*/, NodeOptions& options) {
           options.balance = false;
           options.ranges = ranges;
@@ -17,7 +17,7 @@ struct RenamedKey : test::QuietRange {
         }) {
     REQUIRE((ranges == 1 || range_of("job:a") != range_of("job:b")));
     Words fill{"MSET", "job:a", "1"};
-    for (int i = 0; i < 3000; ++i) fill.insert(fill.end(), {"other" + std::to_string(i), "1"});
+    for (int i = 0; i < other_keys; ++i) fill.insert(fill.end(), {"other" + std::to_string(i), "1"});
     REQUIRE(last_reply(renamer, {fill}) == "+OK\r\n");
     h.frame_delay = kMillisecond;
   }
@@ -60,6 +60,16 @@ TEST_CASE("KEYS lists a renamed key once") {
     CHECK_THAT(c.while_renaming(c.client(*c.nodes[round % 3]), {"KEYS", "job:*"}),
                Catch::StartsWith("*1\r\n$5\r\njob:"));
   }
+}
+
+TEST_CASE("RANDOMKEY finds the only key while it is being renamed") {
+  RenamedKey c(6, false, 0);
+  for (size_t round = 0; round < 36; ++round) {
+    c.h.frame_delay = (1 + round / 3) * kMillisecond / 2;
+    CHECK_THAT(c.while_renaming(c.client(*c.nodes[round % 3]), {"RANDOMKEY"}), Catch::StartsWith("$5\r\njob:"));
+  }
+  REQUIRE(c.ask(c.renamer, {"DEL", c.name}) == ":1\r\n");
+  CHECK(c.ask(c.renamer, {"RANDOMKEY"}) == "$-1\r\n");
 }
 
 TEST_CASE("KEYS of a cluster client lists each key on one node") {
