@@ -26,6 +26,7 @@ constexpr auto kGatedFeatures = std::to_array<GatedFeature>({
      "a range remembers through restarts for how long it was down, and keeps its tokens that much longer"},
     {kStoredReceiptsLevel, "the outcome of a write in doubt is found after restarts, snapshots and merges"},
     {kPipelineRunsLevel, "pipelines over several ranges share commits, and their GETs take no locks"},
+    {kListingIntentsLevel, "a writing script that has listed keys holds up writes to their ranges until it commits"},
     {kStagedEffectsLevel, "RENAME and COPY bring collections above 40 MiB or 500,000 rows into another range"},
     {kStoredSettingsLevel, "[cluster settings](../operating/configuration.md#change-a-running-cluster) are stored"},
     {kScriptReadsLevel, "client-side caching tracks the keys that a script reads without declaring them"},

@@ -19,6 +19,7 @@ inline constexpr uint32_t kLastingTokensLevel = 34;
 inline constexpr uint32_t kStoredReceiptsLevel = 34;
 inline constexpr uint32_t kStoredSettingsLevel = 34;
 inline constexpr uint32_t kPipelineRunsLevel = 34;
+inline constexpr uint32_t kListingIntentsLevel = 34;
 inline constexpr uint32_t kStagedEffectsLevel = 34;
 inline constexpr uint32_t kScriptReadsLevel = 34;
 inline constexpr uint32_t kGeneratedSecretLevel = 34;

@@ -593,7 +593,7 @@ void TransactionAttempt::send_prepare(size_t share, ReplyDone done) {
     if (other != share && !skips_intents_ && (decides || other == anchor_))
       put_bytes(other_keys, encode_range_key(plan_.id, shares_[other].range_key()));
   }
-  const bool has_listed = sent.has_listed && !decides && evaluator().facts().level >= kPipelineRunsLevel;
+  const bool has_listed = sent.has_listed && !decides && evaluator().facts().level >= kListingIntentsLevel;
   const std::string body =
       PrepareRequest{decides,      plan_.writer,  part.last_version, keys, other_keys, part.effects.bytes(),
                      part.notices, part.receipts, has_listed}
