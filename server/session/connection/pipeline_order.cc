@@ -32,6 +32,12 @@ bool is_same_lane(const Lane& one, const Lane& other) {
   return one.kind == other.kind && one.kind != Lane::Kind::kAlone &&
          (one.range == other.range || (one.is_local && other.is_local));
 }
+
+// Injected bugs, each of which lets one kind of command pass another on the way to a different range.
+bool passes_by_injected_bug(bool writes, bool has_written) {
+  if (writes) return has_written && CAIRN_PLANTED("pipeline-write-passes-write");
+  return has_written ? CAIRN_PLANTED("pipeline-read-passes-write") : CAIRN_PLANTED("pipeline-read-passes-read");
+}
 }  // namespace
 
 [[gnu::always_inline]] inline Lane PipelineOrder::lane_of(const Way& way, std::string_view key) const {
@@ -66,6 +72,7 @@ Lane PipelineOrder::lane_of(const OwnedCommand& command) const {
   const bool has_written = replies_.oldest() < writes_until_;
   if (only_sends && next.is_local && has_written) return false;
   const Lane& lane = current_lane();
+  if (passes_by_injected_bug((spec.flags & kWrite) != 0, has_written) && next.kind == Lane::Kind::kRange) return true;
   return is_same_lane(lane, next) &&
          (lane.range == next.range || lanes_.try_change_local_range(client_.id, lane.range, has_written) ||
           CAIRN_PLANTED("local-ranges-pass-waiting-command"));
