@@ -97,7 +97,8 @@ void ProposalBatcher::park_write(const CommandCall& call, RespWriter& reply, siz
   const std::string_view text = std::string_view(reply.buffer()).substr(reply_start);
   if (call.target.wants_receipt && !CAIRN_PLANTED("write-without-receipt"))
     replica_.write_receipts.add_to_next_entry(call.target.node, call.target.id, text);
-  gate_.hold_write_reply(call, text, order);
+  const bool has_published = !outbox_.empty() && outbox_.back().has_script_message_of(call.target);
+  gate_.hold_write_reply(call, text, order, has_published);
   if (call.target.consistency == Consistency::kOne && !replica_.convergent()) [[unlikely]]
     replica_.metrics.weak_write_at = replica_.loop.now();
   if (is_final_string_write(replica_, call)) {
@@ -158,9 +159,9 @@ ReplyDelivery ProposalBatcher::settle_read(const CommandCall& call, RespWriter& 
   const bool is_witnessed = call.target.is_witnessed && notices.empty();
   // A script's reply has to wait until its messages have reached their channel's range (HeldReplies), and only a
   // deferred reply can wait. So it does not use the lease.
-  const bool may_use_lease = std::ranges::none_of(notices, &Notice::is_published_by_script);
+  const bool has_published = std::ranges::any_of(notices, &Notice::is_published_by_script);
   uint64_t round =
-      round_for_read(call, is_witnessed || (may_use_lease && replica_.may_read_by_lease(replica_.served_at)));
+      round_for_read(call, is_witnessed || (!has_published && replica_.may_read_by_lease(replica_.served_at)));
   // A command that waits may have to run again. Then no later read of its connection must have shown an older state,
   // and no later message must have left.
   const std::pair<uint64_t, uint64_t> connection{call.target.node.value, call.target.session()};
@@ -173,7 +174,7 @@ ReplyDelivery ProposalBatcher::settle_read(const CommandCall& call, RespWriter& 
     round = held.round > gate_.done_round() ? held.round : 0;
     send_committed_notices();
   }
-  const bool waits = seen_batch > done_ && !gate_.may_show(seen_batch, call.target.consistency);
+  const bool waits = seen_batch > done_ && (has_published || !gate_.may_show(seen_batch, call.target.consistency));
   if (waits && connection.second != 0) reads_wait_for_[connection] = seen_batch;
   if (call.target.trace != 0) [[unlikely]]
     trace_read_wait_reasons(replica_, call.target, round == 0, waits);
@@ -187,6 +188,7 @@ ReplyDelivery ProposalBatcher::settle_read(const CommandCall& call, RespWriter& 
     gate_.hold_read_reply(call, text, order, seen_batch, evaluator_.pending().batch_number());
   } else {  // The leadership check may finish later than the batch commits.
     ReplyGate::Reply parked(call, text, order, round);
+    parked.awaits_commit = has_published;
     parked.batch = evaluator_.pending().batch_number();
     if (text.size() > WorkMemory::kUncountedBytes / 2) {
       parked.memory = std::make_unique<MemoryReservation>();

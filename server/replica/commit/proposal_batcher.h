@@ -113,9 +113,11 @@ class ProposalBatcher {
     ReplyAddress origin;
     Notices notices;
 
-    bool has_local_message() const {
-      return origin.kind == ReplyAddress::Kind::kSession &&
-             std::ranges::any_of(notices, &Notice::is_published_by_script);
+    bool has_script_message() const { return std::ranges::any_of(notices, &Notice::is_published_by_script); }
+    bool has_local_message() const { return origin.kind == ReplyAddress::Kind::kSession && has_script_message(); }
+    bool has_script_message_of(const ReplyAddress& command) const {
+      return origin.node == command.node && origin.id == command.id && origin.sequence == command.sequence &&
+             has_script_message();
     }
   };
 

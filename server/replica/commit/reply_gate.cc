@@ -39,7 +39,7 @@ void ReplyGate::note_in_memory(NodeId follower, LogIndex index) {
   known = std::max(known, index);
 }
 
-void ReplyGate::hold_write_reply(const CommandCall& call, std::string_view text, uint64_t order) {
+void ReplyGate::hold_write_reply(const CommandCall& call, std::string_view text, uint64_t order, bool awaits_commit) {
   note_consistency(call.target);
   if (open_.empty()) open_.reserve(last_replies_);
   Reply& reply = open_.emplace_back(call, order);
@@ -48,6 +48,7 @@ void ReplyGate::hold_write_reply(const CommandCall& call, std::string_view text,
   __builtin_prefetch(reinterpret_cast<const char*>(&reply + 1) + sizeof(Reply) - 1, 1);
   put_raw(reply.text, text);
   reply.number = commands_.add(call);
+  reply.awaits_commit = awaits_commit;
   if ((call.spec->flags & kReadOnly) == 0) return;
   // The command is a read that has only deleted expired data, so it can safely be run again.
   reply.writes = false;
@@ -175,22 +176,24 @@ void ReplyGate::release_durable_writes() {
   if (!holds_writes()) return;
   reach_ = rule_.reached_index_per_durability(replica_.core(), in_memory_);
   std::vector<Reply> leaving;
-  const auto look_at = [&](Batch& batch) {
+  const auto look_at = [&](Batch& batch, bool is_committed) {
     const auto modes =
         static_cast<size_t>(std::ranges::count_if(reach_, [&](LogIndex at) { return at >= batch.index; }));
     if (std::exchange(batch.modes_reached, modes) == modes) return;
     const size_t before = leaving.size();
-    extract_replies_if(batch, leaving, [&](const Reply& reply) { return has_reached(mode_of(reply), batch.index); });
+    extract_replies_if(batch, leaving, [&](const Reply& reply) {
+      return (is_committed || !reply.awaits_commit) && has_reached(mode_of(reply), batch.index);
+    });
     const bool passed = has_reached(rule_.mode, batch.index);
     if (passed) passed_batch_ = std::max(passed_batch_, batch.number);
     if ((passed && !CAIRN_PLANTED("follower-misses-weak-read")) || leaving.size() > before)
       answered_index_ = std::max(answered_index_, batch.index);
   };
-  for (Batch& batch : short_) look_at(batch);
+  for (Batch& batch : short_) look_at(batch, true);
   while (!short_.empty() && short_.front().replies.empty()) short_.pop_front();
   // Without a lease another leader may exist already, and all these writes would be lost.
   if (replica_.has_lease(replica_.loop.now())) {
-    for (Batch& batch : proposed_) look_at(batch);
+    for (Batch& batch : proposed_) look_at(batch, false);
   }
   for (Reply& reply : leaving) send_once_leadership_confirmed(reply);
 }

@@ -112,6 +112,9 @@ class ReplyGate {
     uint64_t batch = 0;
     bool writes = false;     // The reply waits for the durability of a write.
     bool only_read = false;  // The command had no effects, and its copy is in the RetryableCommands.
+    // The command's messages leave at the commit, and the connection's next message must not pass them. So no weak
+    // durability lets the reply leave earlier.
+    bool awaits_commit = false;
     // The number of the command in the RetryableCommands of its batch, or 0.
     uint32_t number = 0;
     std::unique_ptr<OwnedCommand> retry;        // A copy of the command, if it may safely run again at another leader.
@@ -146,7 +149,7 @@ class ReplyGate {
   void note_in_memory(NodeId follower, LogIndex index);  // The follower has the log up to `index` in memory.
 
   // Keeps the reply of a command whose effects are in the open batch.
-  void hold_write_reply(const CommandCall& call, std::string_view text, uint64_t order);
+  void hold_write_reply(const CommandCall& call, std::string_view text, uint64_t order, bool awaits_commit);
   // Keeps the reply of a command without effects that has seen the effects of `batch`, which is open or proposed.
   // `open_batch` is the number of the open batch.
   void hold_read_reply(const CommandCall& call, std::string_view text, uint64_t order, uint64_t batch,

@@ -81,6 +81,24 @@ TEST_CASE("a script that only publishes is answered when its message has its pla
   CHECK(cluster.replies(subscriber, wanted.size()) == wanted);
 }
 
+TEST_CASE("a script that publishes is not answered before its commit, whatever its consistency level") {
+  SpreadKeys cluster;
+  const std::string key = GENERATE("a", "b", "c", "d");
+  Session &publisher = cluster.client(cluster.leader_of(key)), &subscriber = cluster.client(*cluster.nodes.back());
+  cluster.ask(subscriber, {"SUBSCRIBE", "news"});
+  cluster.h.frame_delay = kMillisecond;
+  SpreadKeys::Words wanted;
+  for (size_t number = 0; number < 8; ++number) {
+    const std::string text = std::to_string(number),
+                      script = "redis.call('INCR', KEYS[1]) redis.call('PUBLISH', 'news', ARGV[1])";
+    const SpreadKeys::Words weak_write{"CAIRN.WITH", "ONE", "EVAL", script, "1", key, text};
+    CHECK_FALSE(cluster.ask(publisher, number % 2 == 0 ? weak_write : SpreadKeys::Words{"PUBLISH", "news", text})
+                    .starts_with('-'));
+    wanted.push_back(test::request({"message", "news", text}));
+  }
+  CHECK(cluster.replies(subscriber, wanted.size()) == wanted);
+}
+
 TEST_CASE("a read of a live field passes a write that waits for the deletion of expired fields") {
   SpreadKeys cluster(1);
   Session &writer = cluster.client(cluster.leader_of("a")), &reader = cluster.client(cluster.leader_of("a"));
