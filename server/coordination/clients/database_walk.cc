@@ -98,9 +98,8 @@ void DatabaseWalk::ask() {
 }
 
 void DatabaseWalk::ask_for_page(KeyspaceId keyspace, PageHandler handler) {
-  constexpr uint64_t kNeighbours = 16;  // RANDOMKEY chooses among so many keys, unless they may share their position.
   const bool wants_few = form_ == CommandForm::kRandomKey && has_positions(keyspace);
-  const uint64_t count = wants_few ? kNeighbours : std::min(count_, kScanPageKeysMax);
+  const uint64_t count = wants_few ? neighbours_ : std::min(count_, kScanPageKeysMax);
   std::vector<std::string> words;
   KeyPlace place{keyspace, slot_of_cursor(position_.cursor)};
   if (is_ordered(keyspace)) {
@@ -174,6 +173,8 @@ void DatabaseWalk::take_page(Page page) {
     RespWriter(reply, proto_).bulk(page.keys[loop_.random() % page.keys.size()]);
     return done_(reply);
   }
+  // The keyspace may hold any number of keys that are not part of database 0.
+  if (page.looked_at >= neighbours_) neighbours_ = std::min(2 * neighbours_, kScanPageKeysMax);
   for (const std::string& key : page.keys) add_to_reply(key);
   if (keys_.size() > kReplyMax) return fail(kListingTooLong);
   if (form_ != CommandForm::kKeys || hold_reply(keys_.size())) advance(page);

@@ -67,6 +67,7 @@ class DatabaseWalk final : public RangeWalk {
   uint64_t round_end_ = kScanCursorEnd, round_looked_at_ = 0;
   std::vector<std::string> round_keys_;
   uint64_t count_ = kScanPageKeysMax;  // The keys that a SCAN has yet to look at.
+  uint64_t neighbours_ = 16;           // RANDOMKEY chooses among so many keys, unless they may share their position.
   bool is_from_start_ = true;          // RANDOMKEY searches the keyspace from its start, so it need not wrap around.
   std::string keys_;                   // The keys of the reply, as bulk strings.
   uint64_t found_ = 0;
