@@ -12,6 +12,7 @@
 #include "server/commands/import.h"
 #include "server/commands/inner_commands.h"
 #include "server/commands/keys.h"
+#include "server/commands/keyspaces/database_zero.h"
 #include "server/commands/session_commands.h"
 #include "server/resp/number.h"
 #include "sharding/key_encoding.h"
@@ -119,8 +120,8 @@ EvalStatus swap_databases(EvalContext& ctx, Argv argv) {
   auto all = DatabaseIds::read(ctx.rows);
   if (!all) return EvalStatus::kNeedsRows;
   if (first == second) return answer_ok(ctx);
-  if (std::min(first, second) == 0 && !ctx.rows.range->fenced.empty()) return fail(ctx, kSwapBesideRule);
-  if (std::min(first, second) == 0 && ctx.rows.range->has_indexes()) return fail(ctx, kSwapBesideIndex);
+  if (std::min(first, second) == 0 && !ctx.rows.range->fenced.empty()) return refuse_transaction(ctx, kSwapBesideRule);
+  if (std::min(first, second) == 0 && ctx.rows.range->has_indexes()) return refuse_transaction(ctx, kSwapBesideIndex);
   std::swap(all->ids.at(first), all->ids.at(second));
   send_feed_gap(ctx, "swap", false);
   return save_database_ids_and_reply(ctx, *all, only_database(first) | only_database(second));
@@ -146,8 +147,7 @@ EvalStatus flush_selected_database(EvalContext& ctx, Argv argv) {
 EvalStatus flush_in_transaction(EvalContext& ctx, Argv argv) {
   if (ctx.database != 0 || ctx.rows.level < kDatabaseZeroLevel || !has_databases(ctx) || ctx.rows.range->fenced.empty())
     return flush_selected_database(ctx, argv);
-  ctx.reply.error(kFlushBesideRule);
-  return EvalStatus::kRefused;
+  return refuse_transaction(ctx, kFlushBesideRule);
 }
 
 EvalStatus drop_keys(EvalContext& ctx, Argv argv) {
@@ -183,10 +183,6 @@ Answered persist_database_ids_on_write(EvalContext& ctx) {
   return std::nullopt;
 }
 
-EvalStatus reject_key_of_other_keyspace(EvalContext& ctx) {
-  ctx.reply.error(kFenced);
-  return EvalStatus::kRefused;
-}
 }  // namespace
 
 bool has_lost_all_keys(const sharding::RangeDescriptor& range) {
@@ -212,8 +208,9 @@ Answered enter_numbered(EvalContext& ctx, int64_t number, std::string_view comma
   if (number == selected_database_number(ctx)) return std::nullopt;
   if (!has_databases(ctx) && number >= 0 && number < kDatabases) {
     ctx.reply.error("ERR " + std::string(command) + " cannot reach another keyspace");
-    // The command may fail only because its transaction spans keyspaces. So the others must not take effect either.
-    return ctx.rows.spanned != nullptr ? EvalStatus::kRefused : EvalStatus::kDone;
+    // If the command would work without prefix rules, the rest of its transaction must not take effect either.
+    const bool is_due_to_rule = ctx.rows.spanned != nullptr && ctx.rows.spanned->database().has_other_databases;
+    return is_due_to_rule ? EvalStatus::kRefused : EvalStatus::kDone;
   }
   if (!has_databases(ctx) || number < 0 || number >= kDatabases) return fail(ctx, kNoSuchDatabase);
   return enter_database(ctx, static_cast<uint8_t>(number));
@@ -224,7 +221,7 @@ Answered admit(EvalContext& ctx, const CommandSpec& spec, Argv argv) {
     bool fenced = has_lost_all_keys(*ctx.rows.range) && (spec.flags & (kUpkeep | kForOneReplica)) == 0;
     for_each_key(spec, argv,
                  [&](std::string_view key) { fenced = fenced || is_key_routed_to_other_keyspace(ctx, key); });
-    if (fenced) return reject_key_of_other_keyspace(ctx);
+    if (fenced) return refuse_transaction(ctx, kFenced);
   }
   if (ctx.rows.cache.evicts_above_bytes != 0 && has_value_above_size_limit(ctx.rows, spec, argv))
     return fail(ctx, kValueAboveLimit);
@@ -232,7 +229,7 @@ Answered admit(EvalContext& ctx, const CommandSpec& spec, Argv argv) {
 }
 
 Answered admit_write(EvalContext& ctx, std::string_view key) {
-  return is_key_routed_to_other_keyspace(ctx, key) ? reject_key_of_other_keyspace(ctx)
+  return is_key_routed_to_other_keyspace(ctx, key) ? refuse_transaction(ctx, kFenced)
                                                    : persist_database_ids_on_write(ctx);
 }
 

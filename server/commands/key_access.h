@@ -152,6 +152,12 @@ inline EvalStatus fail(EvalContext& ctx, std::string_view error) {
   ctx.reply.error(error);
   return EvalStatus::kDone;
 }
+// For an error that Redis would not give. The other commands of a transaction or script count on this one, so none of
+// them takes effect.
+inline EvalStatus refuse_transaction(EvalContext& ctx, std::string_view error) {
+  ctx.reply.error(error);
+  return EvalStatus::kRefused;
+}
 // The reply would become longer than one may be. What was written of it since `start` goes.
 inline EvalStatus refuse_long_reply(EvalContext& ctx, size_t start) {
   ctx.reply.rollback(start);

@@ -239,7 +239,9 @@ void CommandRunner::note_effects(const CommandCall& call, std::string_view opera
   const ReplyTarget& target = call.target;
   const bool is_of_client = target.kind == ReplyTarget::Kind::kSession ||
                             (target.kind == ReplyTarget::Kind::kPeer && (target.session() & kStreamOfCallback) == 0);
-  if (!is_error(reply, kFenced) || !is_of_client || replica.host.level() < kDatabaseZeroLevel) return false;
+  if (!is_error(reply, kFenced) || !is_of_client || call.place.database != 0 ||
+      replica.host.level() < kDatabaseZeroLevel)
+    return false;
   const bool may_select = is_exec(spec) || (is_internal(spec.name) && (spec.flags & kRunsScripts) != 0);
   return !replica.self.convergent() && can_run_as_transaction(spec) && !(may_select && has_databases(replica.shape));
 }

@@ -256,6 +256,13 @@ Answered enter_named(EvalContext& there, std::string_view text, std::string_view
   return enter_numbered(there, database, command);
 }
 
+// A transaction across keyspaces knows only database 0, so it cannot bring a key from another one behind a prefix rule.
+Answered admit_target(const EvalContext& from, EvalContext& there, std::string_view key) {
+  if (from.database != there.database && is_key_routed_to_other_keyspace(there, key))
+    return refuse_transaction(there, "CROSSSLOT a key of another database cannot go behind a prefix rule");
+  return admit_write(there, key);
+}
+
 Answered parse_copy_options(EvalContext& there, Argv argv, bool& replace) {
   for (size_t i = 3; i < argv.size(); ++i) {
     if (equals_ignoring_case(argv[i], "REPLACE")) {
@@ -297,7 +304,7 @@ EvalStatus evaluate_copy(EvalContext& ctx, Argv argv) {
   Pair pair;
   if (const Answered answered = load_pair(ctx, there, argv, true, pair)) return *answered;
   if (!pair.from_found || (pair.to_found && !replace)) return answer(ctx, 0);
-  if (const Answered answered = admit_write(there, argv[2])) return *answered;
+  if (const Answered answered = admit_target(ctx, there, argv[2])) return *answered;
   if (const Answered answered = copy_key(there, ctx.keyspace, argv, pair.from)) return *answered;
   notify(there, kGenericEvent, "copy_to", argv[2]);
   return answer(ctx, 1);
@@ -311,7 +318,7 @@ EvalStatus evaluate_move(EvalContext& ctx, Argv argv) {
   Pair pair;
   if (const Answered answered = load_pair(ctx, there, words, false, pair)) return *answered;
   if (!pair.from_found || pair.to_found) return answer(ctx, 0);
-  if (const Answered answered = admit_write(there, argv[1])) return *answered;
+  if (const Answered answered = admit_target(ctx, there, argv[1])) return *answered;
   if (const Answered answered = copy_key(there, ctx.keyspace, words, pair.from)) return *answered;
   KeyAccess from(ctx, argv[1]);
   if (const Answered answered = load_key(ctx, from)) return *answered;

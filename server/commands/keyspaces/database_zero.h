@@ -26,7 +26,8 @@ struct DatabaseZero {
   };
   // A longer prefix comes after the one that it refines. There are no routes below kDatabaseZeroLevel.
   std::vector<Route> routes;
-  uint64_t switches = 0;  // How many key moves have switched.
+  uint64_t switches = 0;             // How many key moves have switched.
+  bool has_other_databases = false;  // `default` is whole, and so also holds the databases 1 to 15.
 
   const Route* route_of(std::string_view key) const;  // Null: no active rule takes the key.
   KeyspaceId keyspace_of(std::string_view key) const;

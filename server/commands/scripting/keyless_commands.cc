@@ -266,7 +266,7 @@ std::string_view pattern_of_listing(const CommandSpec& spec, Argv argv) {
 EvalStatus evaluate_listing(EvalContext& ctx, const CommandSpec& spec, Argv argv, const DatabaseZero& database) {
   const ListedKeys listed{database.keyspaces_of_pattern(pattern_of_listing(spec, argv)), &database};
   const auto lacks_leader = [&](KeyspaceId keyspace) { return !database.has_leader(keyspace); };
-  return std::ranges::any_of(listed.keyspaces, lacks_leader) ? fail(ctx, kKeysWithoutLeader)
+  return std::ranges::any_of(listed.keyspaces, lacks_leader) ? refuse_transaction(ctx, kKeysWithoutLeader)
                                                              : answer_listing(ctx, spec, argv, listed);
 }
 

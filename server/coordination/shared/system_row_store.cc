@@ -109,8 +109,9 @@ void SystemRowStore::reload_settings_from_directory() {
   counters_.keyspaces.forget_if(is_deleted);
   hub_.keyspace_times.forget_if(is_deleted);
   if (node_.level() >= kDatabaseZeroLevel) {
-    choices.database_zero = std::make_shared<DatabaseZero>(
-        choices.make_database_zero([](KeyspaceId id) { return consensus::is_convergent(id); }));
+    DatabaseZero database = choices.make_database_zero([](KeyspaceId id) { return consensus::is_convergent(id); });
+    database.has_other_databases = node_.directory.whole();
+    choices.database_zero = std::make_shared<DatabaseZero>(std::move(database));
   }
   choices.known_fences = std::make_shared<PrefixFences>(make_known_fences(node_.directory));
   pub_sub_.shared_audience()->set_database_zero(choices.database_zero);

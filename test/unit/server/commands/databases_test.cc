@@ -173,6 +173,56 @@ TEST_CASE_METHOD(Databases, "database 0 is not swapped beside a prefix rule", "[
   CHECK(ask(two, {"EXISTS", "log:old"}) == ":1\r\n");
 }
 
+TEST_CASE_METHOD(Databases, "a transaction that a prefix rule keeps from another database changes nothing") {
+  create_keyspace({.strategy = {}, .rules = {{.prefix = "log:"}}});
+  REQUIRE(ask(zero, {"MSET", "k", "zero", "log:a", "zero"}) == "+OK\r\n");
+  REQUIRE(ask(one, {"MSET", "k", "one", "log:b", "one"}) == "+OK\r\n");
+  const auto error_of = [this](Session& session, Commands commands) {
+    commands.insert(commands.begin(), Words{"MULTI"});
+    commands.push_back({"EXEC"});
+    return last_reply(session, commands);
+  };
+  const auto unreachable = Catch::StartsWith("-") && Catch::Contains("cannot reach");
+  CHECK_THAT(error_of(zero, {{"COPY", "log:a", "log:a", "DB", "1"}, {"DEL", "log:a"}}), unreachable);
+  CHECK_THAT(error_of(zero, {{"DEL", "log:a"}, {"MOVE", "k", "2"}}), unreachable);
+  CHECK_THAT(error_of(zero, {{"DEL", "k"}, {"KEYS", "*"}, {"MOVE", "k", "2"}}), unreachable);
+  CHECK_THAT(error_of(zero, {{"DEL", "k"}, {"SWAPDB", "2", "3"}, {"KEYS", "*"}}), unreachable);
+  CHECK_THAT(ask(zero, {"EVAL", "redis.call('DEL', KEYS[1]) redis.pcall('MOVE', KEYS[1], 1)", "1", "log:a"}),
+             unreachable);
+  CHECK_THAT(error_of(one, {{"SWAPDB", "0", "1"}, {"FLUSHDB"}}),
+             Catch::StartsWith("-ERR database 0 cannot be swapped"));
+  CHECK_THAT(ask(one, {"COPY", "k", "log:a", "DB", "0", "REPLACE"}), Catch::StartsWith("-CROSSSLOT"));
+  CHECK_THAT(error_of(one, {{"DEL", "k"}, {"MOVE", "log:b", "0"}}), Catch::StartsWith("-CROSSSLOT"));
+  CHECK(ask(zero, {"MGET", "k", "log:a"}) == test::request({"zero", "zero"}));
+  CHECK(ask(one, {"MGET", "k", "log:b"}) == test::request({"one", "one"}));
+}
+
+TEST_CASE("keys behind a prefix rule are in database 0 for commands that name it") {
+  const bool is_whole = GENERATE(false, true);
+  test::QuietRange c([=](size_t /*node*/, NodeOptions& options) { options.whole = is_whole; });
+  c.create_keyspace({.strategy = {}, .rules = {{.prefix = "log:"}}});
+  Session& session = c.client(*c.nodes[0]);
+  REQUIRE(c.ask(session, {"SET", "log:{t}a", "v"}) == "+OK\r\n");
+  CHECK(c.ask(session, {"COPY", "log:{t}a", "log:{t}b", "DB", "0"}) == ":1\r\n");
+  CHECK(c.last_reply(session, {{"MULTI"}, {"COPY", "log:{t}a", "log:{t}c", "DB", "0"}, {"EXEC"}}) == "*1\r\n:1\r\n");
+  CHECK(c.ask(session, {"EVAL", "return redis.call('COPY', KEYS[1], KEYS[2], 'DB', 0)", "2", "log:{t}a", "log:{t}d"}) ==
+        ":1\r\n");
+  CHECK_THAT(c.ask(session, {"COPY", "log:{t}a", "log:{t}e", "DB", "16"}), Catch::StartsWith("-ERR"));
+  CHECK_THAT(c.ask(session, {"MOVE", "log:{t}a", "0"}), Catch::Contains("are the same"));
+  CHECK(c.ask(session, {"DBSIZE"}) == ":4\r\n");
+  // Where SELECT fails in every script, a rule does not change how it fails.
+  const std::string caught = c.ask(session, {"EVAL", "redis.pcall('SELECT', 1) return 7", "2", "a", "log:a"});
+  CHECK(caught.starts_with(is_whole ? "-ERR" : ":7"));
+}
+
+TEST_CASE_METHOD(Databases, "a transaction that lists an eventually consistent keyspace changes nothing") {
+  create_keyspace(
+      {.strategy = {}, .rules = {{.prefix = "log:"}}, .replication = {.protocol = consensus::Protocol::kQuorum}});
+  CHECK_THAT(last_reply(zero, {{"MULTI"}, {"SET", "k", "v"}, {"KEYS", "*"}, {"EXEC"}}),
+             Catch::StartsWith("-CROSSSLOT"));
+  CHECK(ask(zero, {"EXISTS", "k"}) == ":0\r\n");
+}
+
 TEST_CASE_METHOD(Databases, "a queued FLUSHDB names the prefix rule as the cause, also behind a listing") {
   create_keyspace({.strategy = {}, .rules = {{.prefix = "log:"}}});
   CHECK_THAT(last_reply(zero, {{"MULTI"}, {"KEYS", "*"}, {"FLUSHDB"}}), Catch::Contains("while a prefix rule"));
