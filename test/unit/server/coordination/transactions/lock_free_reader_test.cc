@@ -311,7 +311,7 @@ TEST_CASE_METHOD(LeadersOnAllNodes, "no key appears in a range that a script has
   send(script, {{"EVAL", "return redis.call('SET', KEYS[1], #redis.call('KEYS', '*'))", "1", key_on[0]}});
   REQUIRE(h.run_until([&] { return listed.core().last_index() > before; }));
   cut_one_way(*nodes[1], *nodes[0]);  // The coordinator does not hear that the intent is stored.
-  if (GENERATE(false, true)) {  // The next leader knows the intent only from its row.
+  if (GENERATE(false, true)) {        // The next leader knows the intent only from its row.
     cut_one_way(*nodes[2], *nodes[0]);
     wait(10 * kMillisecond);
     replica_of(1, key_on[1]).step(consensus::Transfer{nodes[2]->node->identity().node});
