@@ -12,6 +12,8 @@
 #include "server/commands/databases.h"
 #include "server/commands/generic/generic_commands.h"
 #include "server/commands/generic/value_commands.h"
+#include "server/commands/keyspaces/database_zero.h"
+#include "server/commands/messages/subscriber_counts.h"
 #include "server/commands/row_order.h"
 #include "server/commands/rows/chunk_versions.h"
 #include "server/commands/rows/row_class.h"
@@ -186,7 +188,8 @@ Answered copy_key(EvalContext& ctx, KeyspaceId from_keyspace, Argv argv, const M
     // Under a retention, the rows of a series have deadlines.
     const KeyspaceId source = keyspace_storing(ctx, argv[1]), target = keyspace_storing(ctx, argv[2]);
     if (source != target && (has_retention(source) || has_retention(target)))
-      return fail(ctx, "CROSSSLOT a time series cannot be copied into or out of a keyspace with a retention");
+      return refuse_transaction(ctx,
+                                "CROSSSLOT a time series cannot be copied into or out of a keyspace with a retention");
     to.drop();
     return copy_series(ctx, from_keyspace, argv, renames);
   }
@@ -247,13 +250,19 @@ EvalStatus rename(EvalContext& ctx, Argv argv, bool only_new) {
   return done();
 }
 
-// Goes on with `there` in the database that `text` names.
-Answered enter_named(EvalContext& there, std::string_view text, std::string_view command) {
+// Whether a prefix rule makes this key of the keyspace a key of database 0 too.
+bool is_behind_rule(const EvalContext& ctx, std::string_view key) {
+  return !is_default(ctx.keyspace) && ctx.rows.spanned == nullptr && ctx.rows.audience != nullptr &&
+         ctx.rows.audience->database_zero()->keyspace_of(key) == ctx.keyspace;
+}
+
+// Goes on with `there` in the database that `text` names, in order to write `key`.
+Answered enter_named(EvalContext& there, std::string_view text, std::string_view key, std::string_view command) {
   int64_t database = 0;
   if (!read_integer(there, text, database)) return EvalStatus::kDone;
   if (database != static_cast<int32_t>(database))
     return fail(there, "ERR value is out of range, value must between -2147483648 and 2147483647");
-  return enter_numbered(there, database, command);
+  return database == 0 && is_behind_rule(there, key) ? std::nullopt : enter_numbered(there, database, command);
 }
 
 // A transaction across keyspaces knows only database 0, so it cannot bring a key from another one behind a prefix rule.
@@ -269,7 +278,7 @@ Answered parse_copy_options(EvalContext& there, Argv argv, bool& replace) {
       replace = true;
     } else if (!equals_ignoring_case(argv[i], "DB") || i + 1 == argv.size()) {
       return fail(there, kSyntaxError);
-    } else if (const Answered answered = enter_named(there, argv[++i], "COPY")) {
+    } else if (const Answered answered = enter_named(there, argv[++i], argv[2], "COPY")) {
       return answered;
     }
   }
@@ -312,7 +321,7 @@ EvalStatus evaluate_copy(EvalContext& ctx, Argv argv) {
 
 EvalStatus evaluate_move(EvalContext& ctx, Argv argv) {
   EvalContext there = ctx;
-  if (const Answered answered = enter_named(there, argv[2], "MOVE")) return *answered;
+  if (const Answered answered = enter_named(there, argv[2], argv[1], "MOVE")) return *answered;
   if (there.database == ctx.database) return fail(ctx, kSameObject);
   const std::array words{argv[0], argv[1], argv[1]};
   Pair pair;

@@ -13,7 +13,6 @@
 #include "server/commands/key_access.h"
 #include "server/commands/keys.h"
 #include "server/commands/keyspaces/database_zero.h"
-#include "server/commands/keyspaces/named_database.h"
 #include "server/commands/leaving.h"
 #include "server/commands/messages/subscriber_counts.h"
 #include "server/commands/scripting/keyless_commands.h"
@@ -284,8 +283,7 @@ class ScriptRun final : private lua::Host {
       };
       return std::ranges::any_of(ctx_.rows.range->fenced, overlaps);
     };
-    if (spec.session == SessionCommand::kSelect || may_name_database(spec, command.argv))
-      return has(ScriptCall::kConfined);
+    if (spec.session == SessionCommand::kSelect) return has(ScriptCall::kConfined);
     if (!lists_keys(spec)) return std::ranges::any_of(sort_pattern_prefixes(spec, command.argv), is_fenced_in_part);
     return has(ScriptCall::kConfined) || is_fenced_in_part(literal_head_of(pattern_of_listing(spec, command.argv)));
   }

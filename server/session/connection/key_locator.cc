@@ -6,7 +6,6 @@
 #include "consensus/protocol.h"
 #include "server/commands/generic/ordered_page.h"
 #include "server/commands/keys.h"
-#include "server/commands/keyspaces/named_database.h"
 
 namespace cairn::server {
 namespace {
@@ -48,8 +47,6 @@ std::optional<KeyPlace> KeyLocator::common_place_of_keys(const CommandSpec& spec
   });
   // Where malformed arguments name no key, any range can answer the error.
   if (!place) return client_.transaction.open() ? client_.transaction.place().value_or(of({})) : of({});
-  if (!is_default(place->keyspace) && may_name_database(spec, argv) && can_join && joins_keyspaces(place->keyspace, {}))
-    return kAcrossKeyspaces;
   if (reads_by_pattern(spec)) {
     one_keyspace = one_keyspace && patterns_stay_in_keyspace(spec, argv, place->keyspace);
     one = one && one_keyspace && (sort_patterns_stay_in_slot(spec, argv, *place) || is_whole(place->keyspace));

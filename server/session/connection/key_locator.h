@@ -26,8 +26,8 @@ class KeyLocator {
   // Returns the common keyspace and slot of a command's keys, or nothing if they cannot be used together. The slot is
   // kAcrossRanges if the command needs a transaction across ranges. Keys of several keyspaces have kAcrossKeyspaces.
   std::optional<KeyPlace> of_keys(const CommandSpec& spec, Argv argv) const {
-    const bool one_key = spec.first_key == 1 && spec.last_key == 1 &&
-                         spec.movable_keys.kind == MovableKeys::Kind::kNone && (spec.flags & kMovesToDatabase) == 0;
+    const bool one_key =
+        spec.first_key == 1 && spec.last_key == 1 && spec.movable_keys.kind == MovableKeys::Kind::kNone;
     if (!one_key || argv.size() <= 1 || !choices_.published.empty()) return common_place_of_keys(spec, argv);
     const std::string_view key = argv[1];
     const bool is_known = key.data() == known_key_.data() && key.size() == known_key_.size() && !key.empty();

@@ -182,7 +182,7 @@ TEST_CASE_METHOD(Databases, "a transaction that a prefix rule keeps from another
     commands.push_back({"EXEC"});
     return last_reply(session, commands);
   };
-  const auto unreachable = Catch::StartsWith("-") && Catch::Contains("cannot reach");
+  const auto unreachable = Catch::Matches("-.*cannot reach.*\r\n");
   CHECK_THAT(error_of(zero, {{"COPY", "log:a", "log:a", "DB", "1"}, {"DEL", "log:a"}}), unreachable);
   CHECK_THAT(error_of(zero, {{"DEL", "log:a"}, {"MOVE", "k", "2"}}), unreachable);
   CHECK_THAT(error_of(zero, {{"DEL", "k"}, {"KEYS", "*"}, {"MOVE", "k", "2"}}), unreachable);
@@ -207,9 +207,9 @@ TEST_CASE("keys behind a prefix rule are in database 0 for commands that name it
   CHECK(c.last_reply(session, {{"MULTI"}, {"COPY", "log:{t}a", "log:{t}c", "DB", "0"}, {"EXEC"}}) == "*1\r\n:1\r\n");
   CHECK(c.ask(session, {"EVAL", "return redis.call('COPY', KEYS[1], KEYS[2], 'DB', 0)", "2", "log:{t}a", "log:{t}d"}) ==
         ":1\r\n");
-  CHECK_THAT(c.ask(session, {"COPY", "log:{t}a", "log:{t}e", "DB", "16"}), Catch::StartsWith("-ERR"));
+  CHECK(c.ask(session, {"COPY", "log:{t}a", "e", "DB", "0"}) == ":1\r\n");
   CHECK_THAT(c.ask(session, {"MOVE", "log:{t}a", "0"}), Catch::Contains("are the same"));
-  CHECK(c.ask(session, {"DBSIZE"}) == ":4\r\n");
+  CHECK(c.ask(session, {"DBSIZE"}) == ":5\r\n");
   // Where SELECT fails in every script, a rule does not change how it fails.
   const std::string caught = c.ask(session, {"EVAL", "redis.pcall('SELECT', 1) return 7", "2", "a", "log:a"});
   CHECK(caught.starts_with(is_whole ? "-ERR" : ":7"));
