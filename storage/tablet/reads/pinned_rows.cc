@@ -44,7 +44,8 @@ std::shared_ptr<PinnedRows> TabletImpl::pin(std::span<const std::string> prefixe
   if (newest) pinned.memtables.insert(pinned.memtables.begin(), std::move(newest));
   EmptyStretches empty;
   for (const std::string& prefix : prefixes) empty_stretches_.copy_under(prefix, empty);
-  return std::make_shared<PinnedRows>(std::move(pinned), std::move(empty), life_, unfit());
+  BorrowedBlocks borrowed(store_.cache(), *pinned.version, prefixes);
+  return std::make_shared<PinnedRows>(std::move(pinned), std::move(empty), life_, unfit(), std::move(borrowed));
 }
 
 void TabletImpl::report(const PinnedRows& rows) {
@@ -52,6 +53,7 @@ void TabletImpl::report(const PinnedRows& rows) {
 }
 
 Result<const Block*> PinnedRows::load(const Sstable& table, uint32_t ordinal, BlockUse use) {
+  if (const Block* block = borrowed_.find(table, ordinal)) return block;
   if (use == BlockUse::kScan) return disk_.load(table, ordinal, use);
   auto* found =
       std::ranges::find_if(recent_, [&](const RecentBlock& b) { return b.table == &table && b.ordinal == ordinal; });

@@ -7,6 +7,7 @@
 #include <string>
 
 #include "storage/rows/row_page.h"
+#include "storage/tablet/reads/borrowed_blocks.h"
 #include "storage/version/empty_stretches.h"
 #include "storage/version/version.h"
 
@@ -15,8 +16,13 @@ namespace cairn::storage {
 // A failed read finds nothing, and error() keeps the cause. Thread safety: any thread, but one at a time.
 class PinnedRows final : private BlockSource {
  public:
-  PinnedRows(ReadView sealed, EmptyStretches empty, uint64_t tablet_life, std::optional<Error> error)
-      : view_(std::move(sealed)), empty_(std::move(empty)), life_(tablet_life), error_(std::move(error)) {}
+  PinnedRows(ReadView sealed, EmptyStretches empty, uint64_t tablet_life, std::optional<Error> error,
+             BorrowedBlocks borrowed = {})
+      : view_(std::move(sealed)),
+        borrowed_(std::move(borrowed)),
+        empty_(std::move(empty)),
+        life_(tablet_life),
+        error_(std::move(error)) {}
 
   std::optional<std::string> get(std::string_view key);
   void scan(const RowPage& page, const std::function<bool(std::string_view key, std::string_view value)>& visit);
@@ -33,6 +39,7 @@ class PinnedRows final : private BlockSource {
   Result<const Block*> load(const Sstable& table, uint32_t ordinal, BlockUse use) override;
 
   const ReadView view_;
+  const BorrowedBlocks borrowed_;
   EmptyStretches empty_;
   const uint64_t life_;
   std::optional<Error> error_;
