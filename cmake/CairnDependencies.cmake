@@ -108,7 +108,9 @@ if(NOT EXISTS ${lua_archive})
 endif()
 set(lua_intern _Z12luaS_newlstrP9lua_StatePKcm)
 set_property(TARGET cairn::lua PROPERTY INTERFACE_LINK_LIBRARIES ${lua_archive})
-target_link_options(cairn::lua INTERFACE LINKER:--wrap=${lua_intern} LINKER:--undefined=__wrap_${lua_intern})
+foreach(name ${lua_intern} __sprintf_chk)  # server/lua/vm/number_text.cc has the second.
+  target_link_options(cairn::lua INTERFACE LINKER:--wrap=${name} LINKER:--undefined=__wrap_${name})
+endforeach()
 list(APPEND CAIRN_STATIC_PACKAGES liblua5.1-0-dev)
 
 # These two are optional.

@@ -41,14 +41,23 @@ void set_text_field(lua_State* state, const char* name, std::string_view text) {
   lua_setfield(state, -2, name);
 }
 
-Digits::Digits(double number, int precision) {
-  char* const limit = bytes_ + sizeof bytes_;
+namespace {
+bool prints_as_integer(double number, int precision) {
   const int64_t whole = truncated(number);
-  const bool plain = precision >= 14 && whole != 0 && std::abs(number) < 1e14 && static_cast<double>(whole) == number;
-  const auto result = plain ? std::to_chars(bytes_, limit, whole)
-                            : std::to_chars(bytes_, limit, number, std::chars_format::general, precision);
-  size_ = static_cast<size_t>(result.ptr - bytes_);
-  spend(plain ? kStepsPerElement : kStepsPerNumber);
+  return precision >= 14 && whole != 0 && std::abs(number) < 1e14 && static_cast<double>(whole) == number;
+}
+}  // namespace
+
+size_t write_digits(std::span<char> text, double number, int precision) {
+  char* const limit = text.data() + text.size();
+  const auto result = prints_as_integer(number, precision)
+                          ? std::to_chars(text.data(), limit, truncated(number))
+                          : std::to_chars(text.data(), limit, number, std::chars_format::general, precision);
+  return static_cast<size_t>(result.ptr - text.data());
+}
+
+Digits::Digits(double number, int precision) : size_(write_digits(bytes_, number, precision)) {
+  spend(prints_as_integer(number, precision) ? kStepsPerElement : kStepsPerNumber);
 }
 
 void raise_stack_top_as_error(lua_State* state) {

@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <initializer_list>
 #include <lua.hpp>
+#include <span>
 #include <string>
 #include <string_view>
 
@@ -55,7 +56,9 @@ inline int64_t truncated(double number) {
   return number >= -0x1p63 && number < 0x1p63 ? static_cast<int64_t>(number) : INT64_MIN;
 }
 
-// Formats a number as printf's %.*g does in the C locale.
+// Formats a number as printf's %.*g does in the C locale, and returns the length. Requires: the text has room for it.
+size_t write_digits(std::span<char> text, double number, int precision);
+// The same, charged to the running script.
 class Digits {
  public:
   Digits(double number, int precision);

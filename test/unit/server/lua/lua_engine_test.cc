@@ -1,5 +1,7 @@
 // What the engine promises beyond Redis. test/process/commands/run_random_scripts.py compares the replies with those of
 // Redis.
+#include <fmt/format.h>
+
 #include <catch2/catch.hpp>
 #include <string>
 
@@ -174,6 +176,16 @@ TEST_CASE("long strings that differ only in their middle have different hashes")
   };
   CHECK_THAT(order_of("abcdefghijklmnopqrst"), Catch::StartsWith("$51"));
   CHECK(order_of("abcdefghijklmnopqrst") != order_of("ABCDEFGHIJKLMNOPQRST"));
+}
+
+TEST_CASE("a number in a concatenation has the digits that printf gives it") {
+  const double number = GENERATE(0.0, -0.0, 7.0, -7.0, 0.1, 1.0 / 3, 99999999999999.0, 1e14, 123456789012345678.0, 1e-5,
+                                 -1.7976931348623157e308, 2.2250738585072014e-308);
+  const std::string text = fmt::format("<{:.14g}>", number);
+  CHECK(run_lua(fmt::format("return '<' .. tonumber('{}') .. '>'", number)).out ==
+        fmt::format("${}\r\n{}\r\n", text.size(), text));
+  CHECK(run_lua("return 1 / 0 .. ' ' .. -1 / 0 .. string.format(' %.14g %5.1f %x', 0.5, 2, 255)").out ==
+        "$21\r\ninf -inf 0.5   2.0 ff\r\n");
 }
 
 TEST_CASE("equal long strings stay one string while the garbage collector runs") {
