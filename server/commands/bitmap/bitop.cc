@@ -18,19 +18,22 @@ enum class BitOp : uint8_t { kAnd, kOr, kXor, kNot, kOne, kDiff, kDiff1, kAndOr 
 constexpr auto kBitOpNames =
     std::to_array<std::string_view>({"AND", "OR", "XOR", "NOT", "ONE", "DIFF", "DIFF1", "ANDOR"});
 
-// `combine(mine, theirs)` gets eight bytes of `into` and of `piece` at a time, from the first on. Zeros fill the last.
+using Bits [[gnu::vector_size(16)]] = uint64_t;  // Every supported CPU has registers of this size.
+
+// `combine(mine, theirs)` gets the next Bits of `into` and of `piece`, from the first on. Zeros fill the last.
 template <class Combine>
 void combine_bytes(char* into, std::string_view piece, Combine combine) {
-  const auto step = [&](size_t at, size_t bytes) {
-    uint64_t mine = 0, theirs = 0;
+  const auto step = [&] [[gnu::always_inline]] (size_t at, size_t bytes) {
+    Bits mine = {}, theirs = {};
     std::memcpy(&mine, into + at, bytes);
     std::memcpy(&theirs, piece.data() + at, bytes);
     mine = combine(mine, theirs);
     std::memcpy(into + at, &mine, bytes);
   };
-  size_t at = 0;
-  for (; at + sizeof(uint64_t) <= piece.size(); at += sizeof(uint64_t)) step(at, sizeof(uint64_t));
-  if (at < piece.size()) step(at, piece.size() - at);
+  const size_t whole = piece.size() - (piece.size() % sizeof(Bits));
+#pragma GCC unroll 4
+  for (size_t at = 0; at < whole; at += sizeof(Bits)) step(at, sizeof(Bits));
+  if (whole < piece.size()) step(whole, piece.size() - whole);
 }
 
 // `piece` is folded into the bytes of `result` from `at` on, which has them. For kOne, `seen` has the bits of all
@@ -42,14 +45,13 @@ void apply_bitop_to_piece(BitOp op, std::string& result, std::string& seen, size
     case BitOp::kAndOr: return combine_bytes(into, piece, std::bit_and());
     case BitOp::kOr: return combine_bytes(into, piece, std::bit_or());
     case BitOp::kXor: return combine_bytes(into, piece, std::bit_xor());
-    case BitOp::kNot: return combine_bytes(into, piece, [](uint64_t, uint64_t source) { return ~source; });
-    case BitOp::kDiff:
-      return combine_bytes(into, piece, [](uint64_t others, uint64_t first) { return first & ~others; });
-    case BitOp::kDiff1:
-      return combine_bytes(into, piece, [](uint64_t others, uint64_t first) { return others & ~first; });
+    case BitOp::kNot: return combine_bytes(into, piece, [](Bits, Bits source) { return ~source; });
+    case BitOp::kDiff: return combine_bytes(into, piece, [](Bits others, Bits first) { return first & ~others; });
+    case BitOp::kDiff1: return combine_bytes(into, piece, [](Bits others, Bits first) { return others & ~first; });
     case BitOp::kOne:
-      combine_bytes(into, piece, [&, next = at](uint64_t once, uint64_t source) mutable {
-        const auto earlier = get_fixed<uint64_t>(&seen[std::exchange(next, next + sizeof once)]);
+      combine_bytes(into, piece, [&, next = at](Bits once, Bits source) mutable {
+        Bits earlier;
+        std::memcpy(&earlier, &seen[std::exchange(next, next + sizeof once)], sizeof earlier);
         return (once & ~source) | (source & ~earlier);
       });
       return combine_bytes(seen.data() + at, piece, std::bit_or());
@@ -92,7 +94,7 @@ std::vector<std::string_view> sources_affecting_result(BitOp op, Argv keys) {
 Answered fold_all_bitop_sources(EvalContext& ctx, BitOp op, Argv sources, std::string& result) {
   const bool first_apart = op >= BitOp::kDiff;
   const BitOp of_others = first_apart ? BitOp::kOr : op;
-  std::string seen(op == BitOp::kOne ? result.size() + sizeof(uint64_t) : 0, '\0');
+  std::string seen(op == BitOp::kOne ? result.size() + sizeof(Bits) : 0, '\0');
   for (const std::string_view source : sources_affecting_result(of_others, sources.subspan(first_apart ? 1 : 0))) {
     if (const Answered answered = fold_source_into_result(ctx, of_others, result, seen, source)) return answered;
   }
