@@ -1,14 +1,14 @@
 """All sections of scripts/bench, with the options that each one takes."""
 from typing import Callable
 
-from .features import (any_keys, backups, cache, collections, connections, console, documents, failover, feeds, ill_nodes, indexes, job_queues,
-                       large_commands, large_node, larger_than_memory, long_scripts, many_ranges, memory, messages, nodes_per_machine,
+from .features import (any_keys, backups, cache, catch_up, collections, connections, console, documents, failover, feeds, ill_nodes, indexes,
+                       job_queues, large_commands, large_node, larger_than_memory, long_scripts, many_ranges, memory, messages, nodes_per_machine,
                        pipelines, placement, regions, restores, scripts, security, series, sharding, socket_threads, surroundings, time_windows, transfer,
                        two_builds, two_zones)
 from .results import ETCD, REDIS_7, REDIS_8
 from .run import Run
 from .standard import counts, engine, one_node, three_nodes, uring
-from .workloads.section import workloads
+from .workloads.section import uses, workloads
 
 
 class Section:
@@ -35,6 +35,7 @@ STANDARD = {
 }
 FEATURES = {
     "workloads": Section(workloads, REDIS_8, REDIS_7, rounds=1, before=None),
+    "uses": Section(uses, REDIS_8, REDIS_7, rounds=1, before=None),
     "before": Section(two_builds.elapsed_time, rounds=3, seconds=6, nodes=1, before=None),
     "cpu": Section(two_builds.cpu_time, rounds=3, before=None),
     "idle": Section(connections.idle, rounds=3),
@@ -113,6 +114,7 @@ FEATURES = {
     "reshape": Section(placement.reshape, rounds=50),
     "steady": Section(placement.steady, seconds=600),
     "join": Section(placement.join_fourth, mib=4096),
+    "catch-up": Section(catch_up.catch_up, REDIS_8, REDIS_7, rounds=1, mib=200),
     "idle-ranges": Section(placement.idle_ranges, seconds=20, ranges=10_000),
     "crossing": Section(placement.crossing, rounds=3),
     "writes": Section(placement.writes, rounds=3, seconds=60),

@@ -16,6 +16,7 @@ from ..run import Run
 from ..servers import DURABLE, pids_of
 from .catalog import WORKLOADS, Kind, Step, Workload
 from .templates import Operations
+from .uses import USES
 
 CONNECTIONS = 8
 # Polling would count as CPU time although no command needs it.
@@ -142,15 +143,24 @@ def measure(run: Run, name: str, workload: Workload, cells: dict[str, Cell]) -> 
     run.servers.end_servers()
 
 
-def workloads(run: Run) -> None:
-    """the CPU time of ordinary application workloads, compared with Redis with `appendfsync always`; --only takes names of workloads"""
-    for name in filter(run.wants, WORKLOADS):
+def measure_all(run: Run, chosen: dict[str, Workload]) -> None:
+    for name in filter(run.wants, chosen):
         cells: dict[str, Cell] = {}
         for _ in range(run.options.rounds):
-            measure(run, name, WORKLOADS[name], cells)
+            measure(run, name, chosen[name], cells)
         for row, cell in cells.items():
             run.keep(row, cell)
             run.show(row)
     if rows := list(run.result.cells.values()):
         means = {side: [{"cpu_us": geometric_mean(row[side][number]["cpu_us"] for row in rows)} for number in range(run.options.rounds)] for side in rows[0]}
         run.keep(f"geometric mean of {len(rows)} rows", means)
+
+
+def workloads(run: Run) -> None:
+    """the CPU time of ordinary application workloads, compared with Redis with `appendfsync always`; --only takes names of workloads"""
+    measure_all(run, WORKLOADS)
+
+
+def uses(run: Run) -> None:
+    """the same for locks, completion, paging and other patterns, each at its usual size and at ten times that"""
+    measure_all(run, USES)
