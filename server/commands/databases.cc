@@ -12,8 +12,6 @@
 #include "server/commands/import.h"
 #include "server/commands/inner_commands.h"
 #include "server/commands/keys.h"
-#include "server/commands/keyspaces/database_zero.h"
-#include "server/commands/messages/subscriber_counts.h"
 #include "server/commands/session_commands.h"
 #include "server/resp/number.h"
 #include "sharding/key_encoding.h"
@@ -176,15 +174,6 @@ Answered enter_database_by_keyspace_id(EvalContext& ctx) {
   return enter_database(ctx, static_cast<uint8_t>(found - all->ids.begin()));
 }
 
-// Whether the keys of the evaluation would share a range with the other databases, if there were no prefix rules.
-bool has_lost_databases_by_rule(const EvalContext& ctx) {
-  if (ctx.rows.spanned != nullptr) return ctx.rows.spanned->database().has_other_databases;
-  if (ctx.rows.audience == nullptr) return false;
-  const std::shared_ptr<const DatabaseZero> rules = ctx.rows.audience->database_zero();
-  return rules->has_other_databases &&
-         std::ranges::contains(rules->routes, ctx.keyspace, &DatabaseZero::Route::keyspace);
-}
-
 Answered persist_database_ids_on_write(EvalContext& ctx) {
   if (ctx.database == 0) return std::nullopt;
   const auto all = DatabaseIds::read(ctx.rows);
@@ -216,11 +205,8 @@ Answered enter_database(EvalContext& ctx, uint8_t database) {
 
 Answered enter_numbered(EvalContext& ctx, int64_t number, std::string_view command) {
   if (number == selected_database_number(ctx)) return std::nullopt;
-  if (!has_databases(ctx) && number >= 0 && number < kDatabases) {
-    ctx.reply.error("ERR " + std::string(command) + " cannot reach another keyspace");
-    // If the command would work without prefix rules, the rest of its transaction must not take effect either.
-    return has_lost_databases_by_rule(ctx) ? EvalStatus::kRefused : EvalStatus::kDone;
-  }
+  if (!has_databases(ctx) && number >= 0 && number < kDatabases)
+    return fail(ctx, "ERR " + std::string(command) + " cannot reach another keyspace");
   if (!has_databases(ctx) || number < 0 || number >= kDatabases) return fail(ctx, kNoSuchDatabase);
   return enter_database(ctx, static_cast<uint8_t>(number));
 }

@@ -11,9 +11,8 @@
 #include "server/commands/collection/call.h"
 #include "server/commands/databases.h"
 #include "server/commands/generic/generic_commands.h"
+#include "server/commands/generic/rule_databases.h"
 #include "server/commands/generic/value_commands.h"
-#include "server/commands/keyspaces/database_zero.h"
-#include "server/commands/messages/subscriber_counts.h"
 #include "server/commands/row_order.h"
 #include "server/commands/rows/chunk_versions.h"
 #include "server/commands/rows/row_class.h"
@@ -250,19 +249,15 @@ EvalStatus rename(EvalContext& ctx, Argv argv, bool only_new) {
   return done();
 }
 
-// Whether a prefix rule makes this key of the keyspace a key of database 0 too.
-bool is_behind_rule(const EvalContext& ctx, std::string_view key) {
-  return !is_default(ctx.keyspace) && ctx.rows.spanned == nullptr && ctx.rows.audience != nullptr &&
-         ctx.rows.audience->database_zero()->keyspace_of(key) == ctx.keyspace;
-}
-
 // Goes on with `there` in the database that `text` names, in order to write `key`.
 Answered enter_named(EvalContext& there, std::string_view text, std::string_view key, std::string_view command) {
   int64_t database = 0;
   if (!read_integer(there, text, database)) return EvalStatus::kDone;
   if (database != static_cast<int32_t>(database))
     return fail(there, "ERR value is out of range, value must between -2147483648 and 2147483647");
-  return database == 0 && is_behind_rule(there, key) ? std::nullopt : enter_numbered(there, database, command);
+  if (database == 0 && is_behind_rule(there, key)) return std::nullopt;
+  const Answered answered = enter_numbered(there, database, command);
+  return is_cut_off_by_rule(there, database) ? EvalStatus::kRefused : answered;
 }
 
 // A transaction across keyspaces knows only database 0, so it cannot bring a key from another one behind a prefix rule.

@@ -4,6 +4,7 @@
 #include "server/commands/blocking/wait_request.h"
 #include "server/commands/databases.h"
 #include "server/commands/generic/ordered_page.h"
+#include "server/commands/generic/rule_databases.h"
 #include "server/commands/generic/scan.h"
 #include "server/commands/info/command_info.h"
 #include "server/commands/inner_commands.h"
@@ -239,6 +240,12 @@ EvalStatus evaluate_wait(EvalContext& ctx, Argv argv) {
   return EvalStatus::kDone;
 }
 
+EvalStatus select_in_script(EvalContext& ctx, Argv argv) {
+  int64_t database = 0;
+  const EvalStatus status = evaluate_select(ctx, argv);
+  return parse_integer(argv[1], database) && is_cut_off_by_rule(ctx, database) ? EvalStatus::kRefused : status;
+}
+
 EvalStatus evaluate_database_size(EvalContext& ctx, Argv argv) {
   return evaluate_keys_scan_or_dbsize(ctx, *find_command("DBSIZE"), argv, {{ctx.keyspace}});
 }
@@ -292,7 +299,7 @@ EvalStatus evaluate_keyless(EvalContext& ctx, const CommandSpec& spec, Argv argv
   }
   if (name == "PUBSUB") return evaluate_pubsub(ctx, argv);
   if (is("CLUSTER", "KEYSLOT")) return answer(ctx, sharding::key_slot(argv[2]));
-  if (name == "SELECT") return evaluate_select(ctx, argv);
+  if (name == "SELECT") return select_in_script(ctx, argv);
   if (name == "INFO") return evaluate_info(ctx, argv, whole && !ctx.rows.has_all_keys);
   if (spec.session == SessionCommand::kWait) return evaluate_wait(ctx, argv);
   if (name == "TIME") {

@@ -108,7 +108,6 @@ class CommandRouter final : DataPlanePart, public CommandSink {
   // Runs KEYS as a transaction. False: it has to walk over the ranges instead.
   bool list_keys_atomically(const CommandCall& call, Instant deadline, const DatabaseZero* database,
                             ReplyDone done = {});
-  ReplyDone receiver_of_listing(const CommandCall& call, Instant deadline);
   void run_key_scan(const CommandCall& call, ReplyDone done);
   std::vector<KeyspaceId> affected_keyspaces(const CommandCall& call) const;
   // Finds out whether these keyspaces have keys or indexes that the flush would remove.

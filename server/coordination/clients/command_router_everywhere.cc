@@ -101,6 +101,18 @@ std::string first_listed_key(std::string_view listed, int proto) {
   return bytes;
 }
 
+// RANDOMKEY asks one range after another, so it can miss a key that is being renamed. If it finds none, an atomic KEYS
+// has the last word, which costs little in such a database. `try_keys` returns false if it cannot run that.
+ReplyDone confirm_null_with_keys(const CommandCall& bare, ReplyDone deliver,
+                                 std::function<bool(const CommandCall& keys, ReplyDone done)> try_keys) {
+  return [bare, deliver = std::move(deliver), try_keys = std::move(try_keys)](std::string_view reply) {
+    static constexpr std::array<std::string_view, 2> kAllKeys{"KEYS", "*"};
+    const CommandCall keys{find_command(kAllKeys[0]), kAllKeys, bare.place, bare.proto, bare.target};
+    const auto convert = [bare, deliver](std::string_view listed) { deliver(first_listed_key(listed, bare.proto)); };
+    if (reply != reply_for_empty_database(*bare.spec, bare.proto) || !try_keys(keys, convert)) deliver(reply);
+  };
+}
+
 bool has_merge_under_way(const Directory& directory, KeyspaceId keyspace) {
   return std::ranges::any_of(directory.with_orders(), [&](RangeId id) {
     const sharding::RangeDescriptor& row = *directory.find_range(id);
@@ -257,24 +269,6 @@ bool CommandRouter::list_keys_atomically(const CommandCall& call, Instant deadli
   return true;
 }
 
-// RANDOMKEY asks one range after another, so it can miss a key that is being renamed. If it finds none, an atomic KEYS
-// has the last word, which costs little in such a database.
-ReplyDone CommandRouter::receiver_of_listing(const CommandCall& call, Instant deadline) {
-  const auto restart = [this](const CommandCall& again, Instant until) { dispatch_all_ranges_command(again, until); };
-  ReplyDone deliver = database_.deliver_or_restart(call, deadline, restart);
-  if (call.spec->form != CommandForm::kRandomKey || covers_only_own_slots(call)) return deliver;
-  const CommandCall bare{call.spec, {}, call.place, call.proto, call.target};
-  return [this, bare, deliver = std::move(deliver)](std::string_view reply) {
-    if (reply != reply_for_empty_database(*bare.spec, bare.proto) || !range_router_.awaited(bare.target))
-      return deliver(reply);
-    static constexpr std::array<std::string_view, 2> kAllKeys{"KEYS", "*"};
-    const CommandCall keys{find_command(kAllKeys[0]), kAllKeys, bare.place, bare.proto, bare.target};
-    const std::optional<DatabaseZero> database = database_.database_of(keys);
-    const auto convert = [bare, deliver](std::string_view listed) { deliver(first_listed_key(listed, bare.proto)); };
-    if (!list_keys_atomically(keys, kNever, database ? &*database : nullptr, convert)) deliver(reply);
-  };
-}
-
 void CommandRouter::run_internal_key_scan(KeyPlace place, Argv argv, ReplyDone done) {
   run_key_scan({find_command(argv[0]), argv, place, 2, {{ReplyTarget::Kind::kCallback, {}, 0, 0}}}, std::move(done));
 }
@@ -290,6 +284,16 @@ void CommandRouter::dispatch_all_ranges_command(const CommandCall& call, Instant
   std::optional<DatabaseZero> database = (call.spec->flags & kWrite) == 0 ? database_.database_of(call) : std::nullopt;
   if (call.spec->form == CommandForm::kKeys && list_keys_atomically(call, deadline, database ? &*database : nullptr))
     return;
+  const auto restart = [this](const CommandCall& again, Instant until) { dispatch_all_ranges_command(again, until); };
+  const auto make_receiver = [&] {
+    ReplyDone deliver = database_.deliver_or_restart(call, deadline, restart);
+    if (call.spec->form != CommandForm::kRandomKey || covers_only_own_slots(call)) return deliver;
+    return confirm_null_with_keys(bare, std::move(deliver), [this](const CommandCall& keys, ReplyDone done) {
+      const std::optional<DatabaseZero> seen = database_.database_of(keys);
+      return range_router_.awaited(keys.target) &&
+             list_keys_atomically(keys, kNever, seen ? &*seen : nullptr, std::move(done));
+    });
+  };
   if (database) {
     const auto count_default = [this, bare, deadline](const ReplyDone& done) {
       flush_or_count_next_keyspace(bare, {KeyspaceId()}, deadline, false, 0, [this, done](std::string_view reply) {
@@ -301,9 +305,9 @@ void CommandRouter::dispatch_all_ranges_command(const CommandCall& call, Instant
     };
     return database_.list(call, std::move(*database),
                           slots_of_listing(*call.spec, covers_only_own_slots(call), hub_, level(), now()),
-                          receiver_of_listing(call, deadline), count_default);
+                          make_receiver(), count_default);
   }
-  if (call.spec->place == CommandPlace::kWalk) return run_key_scan(call, receiver_of_listing(call, deadline));
+  if (call.spec->place == CommandPlace::kWalk) return run_key_scan(call, make_receiver());
   const bool flushes = (call.spec->flags & kFlushes) != 0;
   const uint64_t import = flushes && call.argv.size() > 1 ? parse_import_number(call.argv[1]) : 0;
   if (flushes && import == 0 && (needs_current_directory(node_.directory, call) || flush_guard_.may_require_backup()))
@@ -465,7 +469,8 @@ void CommandRouter::flush_or_count_next_keyspace(CommandCall call, std::vector<K
       !unsupported_consistency_error(consensus::protocol_of(keyspace), consistency).empty())
     consistency = Consistency::kDefault;
   const std::string fences = counts ? database_.known_fences_word(keyspace, DatabaseCommands::Lister::kKeyspace) : "";
-  if (counts && !counted) counted = receiver_of_listing(call, deadline);
+  const auto restart = [this](const CommandCall& again, Instant until) { dispatch_all_ranges_command(again, until); };
+  if (counts && !counted) counted = database_.deliver_or_restart(call, deadline, restart);
   all.part_for = [=, this](const sharding::RangeMap::Span& span) -> RangeBroadcast::Part {
     const KeyPlace first{{}, static_cast<uint16_t>(span.first_slot)};
     const auto advertised = share ? node_.directory.range_map().locate(first) : std::nullopt;
