@@ -62,9 +62,17 @@ def full_disk(workspace):
             took = refused[-1] - refused[0] if refused else 0
             print("  full after %.1f s of writes; refused for %.2f s" % (time.monotonic() - 5 - began, took))
             expect_in_time(took, 2, "the refusals of writes have ended")
+
+            # The node may have made room again by a flush or a compaction. So the other program goes on taking what it
+            # frees. Each round leaves the node less to free, and in the end it stays full.
+            def report_of_full_disk(node):
+                if not unwell():
+                    return None
+                report = said(node)
+                return report if "disk_full" in [m["name"] for m in report["messages"]] else None
             for node in cluster.nodes:
-                wait_for(lambda: "disk_full" in names(node), "node %d to say it" % node.number)
-                expect(said(node)["status"] == "degraded" and not said(node)["can_lose_one_more_node"], "node %d says: %s" % (node.number, said(node)))
+                report = wait_for(lambda: report_of_full_disk(node), "node %d to say it" % node.number, 90)
+                expect(report["status"] == "degraded" and not report["can_lose_one_more_node"], "node %d says: %s" % (node.number, report))
 
             disks[0].free()
             wait_for(lambda: cluster.ranges_led_by(full), "the node with room to lead again", 60)
