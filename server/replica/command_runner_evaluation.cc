@@ -30,7 +30,7 @@ bool counts_as_use(const Evaluation& result) {
 constexpr uint64_t kOverdrawnTokenBytesMax = 64U << 10, kTokenRowOverhead = 128;
 
 // Estimates the size of the tokens that the call stores. Returns 0 unless the round of deletions is used up.
-uint64_t overdrawn_token_bytes(const ReplicaState& replica, const CommandCall& call) {
+[[gnu::always_inline]] inline uint64_t overdrawn_token_bytes(const ReplicaState& replica, const CommandCall& call) {
   const bool is_exec = (call.spec->flags & kCarriesTransaction) != 0;
   if (!is_exec && call.spec != &kShareDeletingStep) return 0;
   if (replica.admission.deletion_room() != DeletionRoom::kSpent) return 0;
@@ -242,8 +242,13 @@ void CommandRunner::note_effects(const CommandCall& call, std::string_view opera
   if (!is_error(reply, kFenced) || !is_of_client || call.place.database != 0 ||
       replica.host.level() < kDatabaseZeroLevel)
     return false;
-  const bool may_select = is_exec(spec) || (is_internal(spec.name) && (spec.flags & kRunsScripts) != 0);
-  return !replica.self.convergent() && can_run_as_transaction(spec) && !(may_select && has_databases(replica.shape));
+  const auto is_of_databases = [](std::string_view queued) {
+    const CommandSpec* inner = find_queued_command(Decoder(queued).bytes());
+    return inner == nullptr || database_command(*inner) != nullptr;
+  };
+  const bool uses_databases = is_exec(spec) && has_databases(replica.shape) && call.argv.size() > 2 &&
+                              std::ranges::any_of(call.argv.subspan(2), is_of_databases);
+  return !replica.self.convergent() && can_run_as_transaction(spec) && !uses_databases;
 }
 
 // Lets the reply go, or has the command wait for what its evaluation needs.

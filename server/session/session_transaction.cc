@@ -15,6 +15,7 @@
 #include "server/commands/scripting/script_call.h"
 #include "server/resp/number.h"
 #include "server/resp/reply_parser.h"
+#include "server/session/connection/script_rules.h"
 
 namespace cairn::server {
 namespace {
@@ -95,7 +96,8 @@ bool runs_as_script(const Invocation& command) {
   return lists_keys(*command.spec) || ((command.flags() & kInRange) != 0 && key_positions(*command.subcommand).any());
 }
 
-// A listing that follows the prefix rules brings the rights of its user, because these decide which keys it may show.
+// A listing brings the rights of its user, because these decide which keys behind prefix rules it may show. It needs
+// them even if it does not follow the rules itself, since its transaction may come to span keyspaces.
 std::string single_command_script(const QueuedCommand& command, bool whole, bool follows_rules,
                                   const ClientState& client) {
   std::vector<std::string_view> argv;
@@ -104,7 +106,7 @@ std::string single_command_script(const QueuedCommand& command, bool whole, bool
       ScriptCall::kSingleCommand | ScriptCall::kOnlyReads | (whole ? ScriptCall::kAnySlot : ScriptCall::kMayLeave);
   ScriptCall call{options, {}};
   call.follows_rules = follows_rules && lists_keys(*command.spec);
-  if (call.follows_rules && client.login.restricted) {
+  if (lists_keys(*command.spec) && client.login.restricted) {
     call.options |= ScriptCall::kRestricted;
     call.rights = {client.login.user->name, client.login.user->encoded_selectors, client.id};
   }
@@ -322,7 +324,7 @@ void TransactionCommands::exec(const CommandSpec& spec, const Invocation* once) 
   } else if (std::ranges::any_of(queued, on_any_key) && !sender_.set_barrier_or_hold(*sent.spec, sent.argv)) {
     return;
   }
-  const bool follows_rules = sender_.places().follows_prefix_rules();
+  const bool follows_rules = lets_scripts_follow_rules(sender_.places(), client_, sink_);
   const Transaction transaction = std::exchange(client_.transaction, {});
   if (transaction.failed()) return sender_.answer_error("EXECABORT Transaction discarded because of previous errors.");
   std::string watched;

@@ -19,6 +19,12 @@ inline bool is_behind_rule(const EvalContext& ctx, std::string_view key) {
          ctx.rows.audience->database_zero()->keyspace_of(key) == ctx.keyspace;
 }
 
+// Whether a client can name this key only after a SELECT of the keyspace's own number.
+inline bool is_own_key_of_keyspace(const EvalContext& ctx, std::string_view key) {
+  return !is_default(ctx.keyspace) && ctx.rows.spanned == nullptr && ctx.rows.audience != nullptr &&
+         ctx.rows.level >= kDatabaseZeroLevel && !ctx.rows.audience->database_zero()->shows(ctx.keyspace, key);
+}
+
 // Whether the command could reach this database if there were no prefix rules. The rest of its transaction counts on
 // that, and so must not take effect either.
 inline bool is_cut_off_by_rule(const EvalContext& ctx, int64_t database) {

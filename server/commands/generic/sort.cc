@@ -7,6 +7,7 @@
 #include "consensus/protocol.h"
 #include "server/commands/databases.h"
 #include "server/commands/field_expiries.h"
+#include "server/commands/generic/rule_databases.h"
 #include "server/commands/generic/value_commands.h"
 #include "server/commands/hash/hash_access.h"
 #include "server/commands/list/list_rows.h"
@@ -155,8 +156,9 @@ class Sort {
   // The client's node did not know the prefix rule yet. After kFenced it runs the command again as a transaction across
   // keyspaces, which needs a leader and knows only database 0.
   std::string_view error_for_moved_key() const {
-    const bool can_follow =
-        !consensus::is_convergent(call_.ctx.keyspace) && call_.ctx.rows.databases.entered <= only_database(0);
+    const EvalContext& ctx = call_.ctx;
+    const bool can_follow = !consensus::is_convergent(ctx.keyspace) && ctx.rows.databases.entered <= only_database(0) &&
+                            !is_own_key_of_keyspace(ctx, call_.argv[1]);
     return can_follow ? kFenced : "ERR a pattern of SORT names a key of another keyspace; nothing was changed";
   }
 

@@ -64,8 +64,8 @@ auto keys_of(const Invocation& command) {
 // Tells the ACL where the keys of a script in database 0 lie. A key without a route has the database `otherwise`.
 class RuleContext final : public acl::AccessContext {
  public:
-  RuleContext(const DatabaseZero& database, uint32_t otherwise)
-      : AccessContext(0), database_(database), otherwise_(otherwise) {}
+  RuleContext(const DatabaseZero& database, uint32_t otherwise, uint32_t selected = 0)
+      : AccessContext(selected), database_(database), otherwise_(otherwise) {}
 
   uint32_t database_of(std::string_view key) const override {
     const DatabaseZero::Route* route = database_.route_of(key);
@@ -235,12 +235,12 @@ class ScriptRun final : private lua::Host {
     const uint32_t selected = selected_database_number(ctx_);
     if (spanned_ != nullptr)
       return acl::find_command_acl_denial(*selectors_, command, RuleContext(spanned_->database(), 0));
-    if (!call_.follows_rules || ctx_.database != 0)
+    if ((!call_.follows_rules && !is_placed_by_rule()) || ctx_.database != 0)
       return acl::find_command_acl_denial(*selectors_, command, acl::AccessContext(selected));
     // A node that does not know the rules yet cannot tell whether they are confirmed.
     const std::shared_ptr<const DatabaseZero> rules = known_rules();
-    return acl::find_command_acl_denial(*selectors_, command,
-                                        RuleContext(*rules, rules->routes.empty() ? selected : 0));
+    const RuleContext context(*rules, rules->routes.empty() ? selected : 0, call_.follows_rules ? 0 : selected);
+    return acl::find_command_acl_denial(*selectors_, command, context);
   }
 
   std::string deny(const acl::Denial& denial) {
@@ -288,6 +288,12 @@ class ScriptRun final : private lua::Host {
     return has(ScriptCall::kConfined) || is_fenced_in_part(literal_head_of(pattern_of_listing(spec, command.argv)));
   }
 
+  // Whether a prefix rule has brought the script into this keyspace. Beside a SELECT in its transaction, it does not
+  // follow the rules any further, but its keys still belong to database 0.
+  bool is_placed_by_rule() const {
+    return has(ScriptCall::kConfined) && !call_.prefixes.empty() && ctx_.rows.level >= kDatabaseZeroLevel;
+  }
+
   // Whether the script's transaction runs in a keyspace that has no keys of the selected database.
   bool in_foreign_keyspace() const { return has(ScriptCall::kConfined) && call_.prefixes.empty(); }
 
@@ -312,8 +318,10 @@ class ScriptRun final : private lua::Host {
     return lists_keys(*command.spec) ? objection_to_listing(command) : "";
   }
 
-  // Whether the listing needs the keyspaces behind prefix rules, although its transaction cannot span keyspaces.
+  // Whether the listing needs other keyspaces, although its transaction cannot span keyspaces.
   bool lists_unreachable_keys(const Invocation& command) const {
+    // A listing of this keyspace would lack the other keys of database 0, and show some that are not part of it.
+    if (is_placed_by_rule()) return spanned_ == nullptr && !can_leave_keyspace();
     const bool is_of_database_zero = call_.follows_rules || selected_database_number(ctx_) == 0;
     return is_of_database_zero && ctx_.database == 0 && !ctx_.rows.across_ranges && !can_leave_keyspace() &&
            !known_rules()->stays_in_default(pattern_of_listing(*command.spec, command.argv));

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "server/commands/databases.h"
+#include "server/commands/keyspaces/database_zero.h"
 #include "server/commands/series/query_run.h"
 #include "sharding/slot.h"
 
@@ -255,8 +256,10 @@ std::optional<std::string> existing_source_key(Series& destination) {
 bool can_link_keys_by_rule(const EvalContext& ctx, std::string_view a, std::string_view b) {
   if (ctx.rows.spanned != nullptr) {
     const KeyspaceId keyspace = keyspace_storing(ctx, a);
+    const bool is_whole = is_default(keyspace) ? ctx.rows.spanned->database().has_other_databases
+                                               : sharding_bits(keyspace) == kWholeKeyspace;
     return keyspace == keyspace_storing(ctx, b) && !is_ordered(keyspace) &&
-           (sharding_bits(keyspace) == kWholeKeyspace || sharding::key_slot(a) == sharding::key_slot(b));
+           (is_whole || sharding::key_slot(a) == sharding::key_slot(b));
   }
   return (!ctx.rows.across_ranges && !ctx.rows.has_all_keys) || a == b ||
          (!is_ordered(ctx.keyspace) && sharding::key_slot(a) == sharding::key_slot(b));

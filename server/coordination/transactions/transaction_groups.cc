@@ -458,6 +458,9 @@ TransactionEvaluator::Facts TransactionGroups::evaluator_settings_for(KeyspaceId
     for (const KeyspaceChoices::Rule& rule : hub_.keyspaces.rules) {
       if (rule.from == keyspace) shape.fenced.push_back(rule.prefix);
     }
+    for (const auto& [former, prefix] : hub_.keyspaces.former_prefixes) {
+      if (former == keyspace && !is_default(keyspace)) shape.fenced.push_back(prefix);
+    }
   }
   return {TransactionKeyspaces(std::move(own), std::move(spanned), std::move(others)),
           std::move(shape),

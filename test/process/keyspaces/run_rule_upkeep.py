@@ -64,6 +64,10 @@ def confirmation(workspace: Workspace) -> None:
     def unconfirmed(place: Place) -> list[str]:
         return [prefix for keyspace in place.get("keyspaces") for prefix in keyspace["unconfirmed_prefixes"]]
     expect(unconfirmed(site) == ["feed:"] and "prefix_unconfirmed" in warnings(site), "the restore has confirmed the rule")
+    site.send([("SET", "feed:secret", "x"), ("ACL", "SETUSER", "two", "on", ">pw", "~*", "+@all", "db=0,15")])
+    with site.asked.client_connection(60) as client:
+        listed = client.pipeline([("AUTH", "two", "pw"), ("MULTI",), ("KEYS", "feed:secret"), ("SELECT", 15), ("EXEC",)])[-1]
+    expect(listed == [[], b"OK"], "a SELECT in the transaction shows the keys behind the rule: %s" % listed)
     said = site.run("keyspace confirm-prefixes feeds --dry-run", says="FLUSHDB in database 0 will also delete")
     expect('"app"' in said and unconfirmed(site) == ["feed:"], said)
     site.run("keyspace confirm-prefixes default --yes", code=1, says="no prefix rules")

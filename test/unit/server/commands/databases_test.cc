@@ -215,6 +215,30 @@ TEST_CASE("keys behind a prefix rule are in database 0 for commands that name it
   CHECK(caught.starts_with(is_whole ? "-ERR" : ":7"));
 }
 
+TEST_CASE("beside a SELECT, a script behind a prefix rule keeps the rights of database 0, and lists no other keys") {
+  const bool is_whole = GENERATE(false, true);
+  test::QuietRange c([=](size_t /*node*/, NodeOptions& options) { options.whole = is_whole; });
+  c.create_keyspace({.strategy = {}, .number = 16, .rules = {{.prefix = "log:"}}});
+  Session& session = c.client(*c.nodes[0]);
+  REQUIRE(c.last_reply(session, {{"SELECT", "16"}, {"SET", "secret", "v"}, {"SELECT", "0"}}) == "+OK\r\n");
+  const auto before_select = [&](const std::string& script) {
+    return c.last_reply(session, {{"MULTI"}, {"EVAL", script, "1", "log:a"}, {"SELECT", "1"}, {"EXEC"}});
+  };
+  CHECK_THAT(before_select("return redis.call('KEYS', 's*')"), Catch::Matches("-CROSSSLOT.*cannot reach.*\r\n"));
+
+  REQUIRE(c.ask(session, {"ACL", "SETUSER", "app", "on", ">word", "~*", "+@all", "db=0,1"}) == "+OK\r\n");
+  REQUIRE(c.last_reply(session, {{"AUTH", "app", "word"}, {"SELECT", "0"}}) == "+OK\r\n");
+  CHECK(before_select("return redis.call('INCR', KEYS[1])") == "*2\r\n:1\r\n+OK\r\n");
+}
+
+TEST_CASE_METHOD(Databases,
+                 "series of any slots get a rule in a transaction that also has a key behind a prefix rule") {
+  create_keyspace({.strategy = {}, .rules = {{.prefix = "log:"}}});
+  REQUIRE(last_reply(zero, {{"TS.CREATE", "raw"}, {"TS.CREATE", "hourly"}}) == "+OK\r\n");
+  const Words link{"TS.CREATERULE", "raw", "hourly", "AGGREGATION", "avg", "3600000"};
+  CHECK(last_reply(zero, {{"MULTI"}, link, {"INCR", "log:a"}, {"EXEC"}}) == "*2\r\n+OK\r\n:1\r\n");
+}
+
 TEST_CASE_METHOD(Databases, "a transaction that lists an eventually consistent keyspace changes nothing") {
   create_keyspace(
       {.strategy = {}, .rules = {{.prefix = "log:"}}, .replication = {.protocol = consensus::Protocol::kQuorum}});

@@ -61,9 +61,10 @@ struct RuleDirectory {
 };
 
 struct RuledCluster : test::TestCluster {
-  explicit RuledCluster(uint32_t ranges = 2)
-      : TestCluster([ranges](size_t /*node*/, NodeOptions& options) {
+  explicit RuledCluster(uint32_t ranges = 2, bool is_whole = false)
+      : TestCluster([ranges, is_whole](size_t /*node*/, NodeOptions& options) {
           options.ranges = ranges;
+          options.whole = is_whole;
           options.balance = false;
         }) {}
 
@@ -258,6 +259,27 @@ TEST_CASE("a prefix moves back with its keys, and a node that misses that loses 
   CHECK(cluster.ask(session, {"DBSIZE"}) == ":5\r\n");
   CHECK(cluster.last_reply(session, {{"SELECT", "16"}, {"DBSIZE"}}) == ":2\r\n");
   CHECK_THAT(cluster.ask(session, {"SET", "page:4", "x"}), Catch::Contains("have moved out"));
+  REQUIRE(cluster.ask(session, {"RPUSH", "names", "page:1"}) == ":1\r\n");
+  CHECK_THAT(cluster.ask(session, {"SORT", "names", "BY", "nosort", "GET", "*"}), Catch::Contains("another keyspace;"));
+}
+
+TEST_CASE("transactions and scripts wait on a node that has missed the first rule of a `default` with 16 databases") {
+  RuledCluster cluster(1, true);
+  Session& session = cluster.client(*cluster.nodes[0]);
+  REQUIRE(cluster.ask(session, {"SET", "page:1", "0"}) == "+OK\r\n");
+  test::HarnessNode& stale = *cluster.nodes[2];
+  const std::vector<Session*> late{&cluster.client(stale), &cluster.client(stale), &cluster.client(stale)};
+  REQUIRE(cluster.last_reply(*late[2], {{"MULTI"}, {"INCRBY", "page:1", "100"}}) == "+QUEUED\r\n");
+  cluster.cut_off(stale);
+  cluster.h.run_for(5 * kSecond);
+  cluster.begin_job(Request::Kind::kBeginKeyMove, cluster.pages);
+  REQUIRE(cluster.await_job().outcome == KeyMove::Outcome::kDone);
+  RuledCluster::send(*late[0], {{"EVAL", "return redis.call('INCRBY', 'page:1', 1)", "0"}});
+  RuledCluster::send(*late[1], {{"EVAL", "return redis.call('INCRBY', KEYS[1], 10)", "1", "page:1"}});
+  RuledCluster::send(*late[2], {{"EXEC"}});
+  cluster.h.cut.clear();
+  for (Session* one : late) CHECK_THAT(cluster.receive(*one), Catch::Matches("(\\*1\r\n)?:[01]+\r\n"));
+  CHECK(cluster.ask(session, {"GET", "page:1"}) == "$3\r\n111\r\n");
 }
 
 TEST_CASE("a move into an existing keyspace leaves no trace if it is cancelled, and survives a flush of its target") {
