@@ -16,7 +16,8 @@ bool any_command(const Attempt& attempt, const auto& test) { return std::ranges:
 bool lists_keys(const Command& command) { return server::lists_keys(command.spec()); }
 bool names_database(const Command& command) {
   const std::string_view name = command.spec().name;
-  return name == "SWAPDB" || name == "MOVE" || (name == "COPY" && std::ranges::contains(command.words(), "DB"));
+  return name == "SELECT" || name == "SWAPDB" || name == "MOVE" ||
+         (name == "COPY" && std::ranges::contains(command.words(), "DB"));
 }
 
 // Among them are keys that spoiled arguments have made, and the patterns of SORT.

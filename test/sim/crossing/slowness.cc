@@ -100,7 +100,7 @@ class KeyQueue : public std::enable_shared_from_this<KeyQueue> {
   void finish();
 
  private:
-  // A waiter may lose its place to a new leader, but not again and again.
+  // A script across ranges queues twice: in the range of its first key, and as a transaction.
   static constexpr uint64_t kTurnsOfOthersMax = 3;
   static constexpr uint64_t kStepsBeyondLoop = 340'000;  // A script with so many leaves the loop.
   static constexpr Duration kLookEvery = 10 * kMillisecond;
@@ -119,14 +119,19 @@ class KeyQueue : public std::enable_shared_from_this<KeyQueue> {
 
   Stage& stage_;
   const bool kills_scripts_, flushes_;
-  const std::string far_key_;
+  const std::string key_, far_key_;
+  const SimMachine* first_leader_ = nullptr;  // Null: the key has had another leader since.
   std::vector<Client> holders_, waiters_;
   std::optional<Violation> fault_;
   bool over_ = false;
 };
 
 KeyQueue::KeyQueue(const Scene& scene, const SlowKeys& keys)
-    : stage_(scene.stage), kills_scripts_(scene.kills_scripts), flushes_(scene.flushes), far_key_(keys.far) {
+    : stage_(scene.stage),
+      kills_scripts_(scene.kills_scripts),
+      flushes_(scene.flushes),
+      key_(scene.key),
+      far_key_(keys.far) {
   const std::string& key = scene.key;
   for (uint64_t left = stage_.random().between(6, 8); left > 0; --left)
     add(holders_, {{"EVAL", kScript, "1", key, std::to_string(kStepsBeyondLoop), "2", "TYPE", key}});
@@ -152,6 +157,7 @@ void KeyQueue::ask(Client& client) {
 }
 
 void KeyQueue::begin() {
+  first_leader_ = stage_.subject().leader_of(stage_.range_of(key_));
   set_script_time(stage_.random().between(240, 320) * kMillisecond);
   for (Client& holder : holders_) ask(holder);
   stage_.subject().world().after(2 * stage_.subject().network().distance, [self = shared_from_this()] {
@@ -179,6 +185,11 @@ bool KeyQueue::is_far_range_locked() {
 }
 
 void KeyQueue::look() {
+  // A waiter may lose its place to a new leader, but not again and again.
+  if (first_leader_ != nullptr && first_leader_ != stage_.subject().leader_of(stage_.range_of(key_))) {
+    first_leader_ = nullptr;
+    for (Client& holder : holders_) holder.turns = 0;
+  }
   for (Client& waiter : waiters_) {
     if (waiter.waits && waiter.connection->has_all_replies()) take_replies(waiter);
   }
