@@ -256,8 +256,10 @@ void CommandRunner::evaluate_waiting_command(WaitingCommand& waiting) {
   std::vector<std::string_view> argv;
   const CommandCall call = waiting.command.call(argv);
   if (participant_.holds_back(call, &waiting)) return participant_.wait_for_lock_or_fail(waiting);
+  std::string bytes;
+  RespWriter reply(bytes, call.proto);
   if (counts_keys(call)) {
-    internal_.count_keys(call);
+    if (internal_.count_keys(call, reply) == ReplyDelivery::kWritten) return reply_and_finish(waiting, bytes);
     return ended() ? void() : remove_command_and_run_next(waiting);
   }
   if ((call.spec->flags & kWrite) != 0 && log_is_full()) return queues_.hold(waiting, WaitsFor::kLog);
@@ -269,8 +271,6 @@ void CommandRunner::evaluate_waiting_command(WaitingCommand& waiting) {
   if ((call.spec->flags & (kRunsScripts | kCarriesTransaction)) != 0) update_disk_state(replica_, evaluator_);
   if (waiting.state.overdue) return expiry_.delete_expired_fields_and_retry(waiting, *waiting.state.overdue);
   if (!waiting.state.on_loop && background_.is_too_large_for_loop(call)) return background_.detach(waiting);
-  std::string bytes;
-  RespWriter reply(bytes, call.proto);
   const bool replied = evaluate(call, reply, &waiting) == ReplyDelivery::kWritten;
   if (ended()) return;
   if (replied) return reply_and_finish(waiting, bytes);

@@ -84,17 +84,15 @@ Handled answer_range_status(const Context& leader, const CommandCall& call, Resp
 }
 
 // A count that has to wait for a transaction joins the queues, and the CommandRunner starts it later.
-Handled count_range_keys(const Context& leader, const CommandCall& call, RespWriter& /*reply*/) {
+Handled count_range_keys(const Context& leader, const CommandCall& call, RespWriter& reply) {
   if (leader.runner.participant().holds_back(call, nullptr)) return std::nullopt;
-  leader.commands.count_keys(call);
-  return ReplyDelivery::kDeferred;
+  return leader.commands.count_keys(call, reply);
 }
 
 // The tablet counts the keys of all databases together, so its count is the answer only if database 0 is the only one.
-Handled count_database_keys(const Context& leader, const CommandCall& call, RespWriter& /*reply*/) {
+Handled count_database_keys(const Context& leader, const CommandCall& call, RespWriter& reply) {
   if (call.place.database != 0 || !leader.runner.evaluator().certainly_lacks(kDatabasesRow)) return std::nullopt;
-  leader.commands.count_keys(call);
-  return ReplyDelivery::kDeferred;
+  return leader.commands.count_keys(call, reply);
 }
 
 Handled answer_key_move_read(const Context& leader, const CommandCall& call, RespWriter& reply) {
@@ -200,10 +198,18 @@ bool counts_keys(const CommandCall& call) {
   return call.spec == &kCountKeysCommand || call.spec == &kCountGenerationCommand;
 }
 
-void InternalCommands::count_keys(const CommandCall& call) {
+ReplyDelivery InternalCommands::count_keys(const CommandCall& call, RespWriter& reply) {
   const uint64_t order = leader_.batches.next_order();
   waiting_.emplace(order, call);
   (void)leader_.runner.expiry().delete_due_keys(kExpiredBeforeCount);
+  // Most ranges have no write under way when a dashboard asks, and need no further turn of the loop.
+  if (const auto known = leader_.replica.tablet.counted_rows();
+      known.is_exact && leader_.batches.newest() == 0 && leader_.runner.leads()) {
+    waiting_.erase(order);
+    const size_t start = reply.size();
+    reply.integer(known.sum.rows);
+    return leader_.batches.settle_read(call, reply, start, order);
+  }
   // End the batch here, so that the count includes the earlier commands and none of the later ones.
   leader_.batches.propose_open();
   auto counted = life_.guard([this, order](Result<storage::RowSum> result) {
@@ -212,13 +218,14 @@ void InternalCommands::count_keys(const CommandCall& call) {
     const CommandCall call = command.call(argv);
     if (!leader_.runner.leads()) return leader_.replica.replies.redispatch(call, leader_.replica.range);
     std::string bytes;
-    RespWriter reply(bytes, call.proto);
-    result ? reply.integer(result->rows) : reply.error("ERR counting keys failed: " + result.error().message);
+    RespWriter writer(bytes, call.proto);
+    result ? writer.integer(result->rows) : writer.error("ERR counting keys failed: " + result.error().message);
     leader_.runner.begin_turn();
-    if (leader_.batches.settle_read(call, reply, 0, order) == ReplyDelivery::kWritten)
+    if (leader_.batches.settle_read(call, writer, 0, order) == ReplyDelivery::kWritten)
       leader_.replica.replies.deliver(call.target, bytes);
   });
   leader_.batches.after(leader_.batches.newest(), [this, counted] { leader_.replica.tablet.count(counted); });
+  return ReplyDelivery::kDeferred;
 }
 
 // No quorum confirms the reply. Applied entries are committed, and the reply says up to which one it goes.

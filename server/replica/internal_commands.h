@@ -35,7 +35,7 @@ class InternalCommands {
   // Requires: the command is internal, or is sent to every range of a keyspace, as FLUSHALL is.
   Handled execute(const CommandCall& call, RespWriter& reply);
   // Answers with the number of keys in the range (its part of DBSIZE), once all earlier writes are applied.
-  void count_keys(const CommandCall& call);
+  ReplyDelivery count_keys(const CommandCall& call, RespWriter& reply);
   // Answers a kKeyMoveReadCommand from the applied rows.
   ReplyDelivery read_for_key_move(const CommandCall& call, RespWriter& reply);
   // Adds the unanswered commands to `left`, so that the next leader runs them.

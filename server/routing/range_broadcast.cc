@@ -26,6 +26,7 @@ class WrittenRows {
     by_end_.emplace(std::move(end), std::move(start));
   }
   Share share_of(KeyspaceId keyspace, const sharding::RangeMap::Span& span) const {
+    if (by_end_.empty()) return Share::kNone;
     const auto [start, end] = row_key_bounds_of_span(keyspace, span);
     auto next = by_end_.upper_bound(start);
     if (next == by_end_.end() || next->second >= end) return Share::kNone;

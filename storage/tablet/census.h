@@ -62,6 +62,7 @@ class TabletCensus {
   void end(const Error& error);  // Fails all pending count() calls.
 
   RowSum total() const;
+  bool is_exact() const { return counts_.known() && under_way_ == 0 && !awaits_lookup(); }  // It describes total().
   std::optional<RowSum> tables() const;
   void count(std::move_only_function<void(Result<RowSum>)> done);
   bool take_due(uint64_t now_ms, size_t rows_max, std::vector<std::string>& keys);

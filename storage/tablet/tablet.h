@@ -75,8 +75,8 @@ class Tablet {
   virtual void fetch(FetchRequest request, std::move_only_function<void(Result<FetchResult>)> done) = 0;
   // The rows under these prefixes as they are now (pinned_rows.h). Other rows may be older. It may begin a flush.
   virtual std::shared_ptr<PinnedRows> pin(std::span<const std::string> prefixes) = 0;
-  // Tells the tablet of the damage that a reader of pinned rows has met, if any.
-  virtual void report(const PinnedRows& rows) = 0;
+  // Gives the cache the blocks that a reader of pinned rows has loaded, or tells the tablet of the damage that it met.
+  virtual void report(PinnedRows& rows) = 0;
 
   // Seals the memtable and writes it out in the background. Harmless when there is nothing to flush or one is
   // under way.
@@ -104,7 +104,12 @@ class Tablet {
 
   // How many rows TabletStoreOptions::classify counts. An estimate while rows are written for which it is not known yet
   // whether they were there before; exact some moments later.
-  virtual RowSum row_sum() const = 0;
+  struct CountedRows {
+    RowSum sum;
+    bool is_exact = false;
+  };
+  virtual CountedRows counted_rows() const = 0;
+  RowSum row_sum() const { return counted_rows().sum; }
   // Passes the exact row count as of this call to `done`, later on the event loop. It normally waits only for pending
   // lookups, but scans a tablet that was never counted.
   virtual void count(std::move_only_function<void(Result<RowSum>)> done) = 0;

@@ -58,7 +58,7 @@ class TabletImpl final : public Tablet, public TabletReads, public std::enable_s
   bool scan(const RowPage& page, const std::function<bool(std::string_view, std::string_view)>& visit) override;
   void fetch(FetchRequest request, std::move_only_function<void(Result<FetchResult>)> done) override;
   std::shared_ptr<PinnedRows> pin(std::span<const std::string> prefixes) override;
-  void report(const PinnedRows& rows) override;
+  void report(PinnedRows& rows) override;
   void flush() override;
   void compact(std::move_only_function<void(Result<void>)> done) override;
   void image(TabletSnapshots::ImageDone done) override { snapshots_.take_image(std::move(done)); }
@@ -66,7 +66,9 @@ class TabletImpl final : public Tablet, public TabletReads, public std::enable_s
   void ingest(const AppliedPosition& position, std::vector<std::string> paths,
               std::move_only_function<void(Result<void>)> done) override;
   void examine(const std::string& file) override { snapshots_.check_for_corruption(file); }
-  RowSum row_sum() const override { return census_ ? census_->total() : RowSum{}; }
+  CountedRows counted_rows() const override {
+    return census_ ? CountedRows{census_->total(), census_->is_exact() && !unfit()} : CountedRows{};
+  }
   void count(std::move_only_function<void(Result<RowSum>)> done) override;
   bool take_due(uint64_t now_ms, size_t rows_max, std::vector<std::string>& keys) override;
   std::string middle_key() const override { return middle_of(*version_); }
