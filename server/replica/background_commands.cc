@@ -49,7 +49,6 @@ bool may_use_unnamed_keys(const CommandSpec& spec, Argv argv) {
          });
 }
 
-// Pinning the whole tablet usually flushes its memtable.
 std::vector<std::string> prefixes_to_pin(const CommandCall& call, const KeyNames& held_keys) {
   const bool unnamed_keys = may_use_unnamed_keys(*call.spec, call.argv);
   std::vector<std::string> prefixes;
@@ -254,10 +253,8 @@ void BackgroundCommands::run_background_step(WaitingCommand& waiting) {
 
 void BackgroundCommands::route_background_result(WaitingCommand& waiting) {
   DetachedCommand& command = *waiting.detached;
-  if (const auto& error = command.pinned().error()) {
-    replica_.tablet.report(command.pinned());
-    return runner_.fail_command_on_read_error(waiting, *error);
-  }
+  replica_.tablet.report(command.pinned());
+  if (const auto& error = command.pinned().error()) return runner_.fail_command_on_read_error(waiting, *error);
   Validated* validated = find_validated(waiting);
   if (command.counted_memory().must_wait()) {
     const uint64_t bytes = command.counted_memory().wanted_bytes();

@@ -109,7 +109,22 @@ BTree::Node* BTree::split(Node* node, uint32_t from) {
   return right;
 }
 
+// The rows of a new or copied collection come in ascending order, and then need no search from the root.
+bool BTree::try_to_insert_behind_last(MemEntry* entry) {
+  if (last_leaf_ == nullptr || last_leaf_->count == kSlots) return false;
+  const uint32_t slot = last_slot_ + 1;
+  // No key is ever removed, so the first one of the next leaf is also its separator.
+  const MemEntry* const following = slot < last_leaf_->count      ? last_leaf_->keys[slot]
+                                    : last_leaf_->next != nullptr ? last_leaf_->next->keys[0]
+                                                                  : nullptr;
+  if (compare_keys(entry->key(), last_leaf_->keys[last_slot_]->key()) < 0) return false;
+  if (following != nullptr && compare_keys(entry->key(), following->key()) > 0) return false;
+  insert_at(last_leaf_, last_slot_ = slot, entry, nullptr);
+  return true;
+}
+
 void BTree::insert(MemEntry* entry) {
+  if (try_to_insert_behind_last(entry)) return;
   if (root_ == nullptr) root_ = new_node(true);
   const std::string_view key = entry->key();
   Node* path[kDepthMax];
@@ -125,6 +140,8 @@ void BTree::insert(MemEntry* entry) {
   MemEntry* up = entry;   // what goes into `node`
   Node* child = nullptr;  // with this right child, in inner nodes
   uint32_t slot = rank<true>(node, key);
+  last_leaf_ = node->count < kSlots ? node : nullptr;
+  last_slot_ = slot;
   while (node->count == kSlots) {
     // Ascending keys fill nodes completely.
     const bool edge = slot == kSlots && (node->leaf ? node->next == nullptr : true);
@@ -149,10 +166,22 @@ void BTree::insert(MemEntry* entry) {
   insert_at(node, slot, up, child);
 }
 
+BTree::Node* BTree::leaf_of(std::string_view key) const {
+  Node* node = root_;
+  while (!node->leaf) node = node->children[child_slot(node, key)];
+  return node;
+}
+
+void BTree::replace(MemEntry* entry) {
+  Node* const leaf = leaf_of(entry->key());
+  const uint32_t slot = rank<true>(leaf, entry->key());
+  CAIRN_ASSERT(slot < leaf->count && leaf->keys[slot]->key() == entry->key());
+  leaf->keys[slot] = entry;
+}
+
 BTree::Position BTree::lower_bound(std::string_view key) const {
   if (root_ == nullptr) return {};
-  const Node* node = root_;
-  while (!node->leaf) node = node->children[child_slot(node, key)];
+  const Node* node = leaf_of(key);
   const uint32_t slot = rank<true>(node, key);
   if (slot == node->count) return Position::start_of(node->next);
   return {node->keys + slot, node->keys, node->keys + node->count, node->next};

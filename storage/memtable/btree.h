@@ -60,6 +60,7 @@ class BTree {
   explicit BTree(Arena& arena) : arena_(arena) {}
   // Requires: the key is not in the tree.
   void insert(MemEntry* entry);
+  void replace(MemEntry* entry);  // Requires: the key is in the tree. Its old entry may remain as a separator.
   Position lower_bound(std::string_view key) const;
   Position last_below(std::string_view key) const;  // empty: the last of all
   bool empty() const { return root_ == nullptr; }
@@ -68,9 +69,13 @@ class BTree {
   static constexpr size_t kDepthMax = 16;
   Node* new_node(bool leaf);
   Node* split(Node* node, uint32_t from);
+  Node* leaf_of(std::string_view key) const;
+  bool try_to_insert_behind_last(MemEntry* entry);
 
   Arena& arena_;
   Node* root_ = nullptr;
+  Node* last_leaf_ = nullptr;  // With last_slot_, where the last entry went. Null: it has split a leaf.
+  uint32_t last_slot_ = 0;
 };
 
 }  // namespace cairn::storage

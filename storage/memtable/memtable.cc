@@ -1,10 +1,12 @@
 #include "storage/memtable/memtable.h"
 
 #include <algorithm>
+#include <optional>
 #include <span>
 #include <utility>
 
 #include "base/append.h"
+#include "base/assert.h"
 
 namespace cairn::storage {
 namespace {
@@ -32,39 +34,83 @@ void sort_by_heads(std::span<Headed> rows, int levels) {
 }
 }  // namespace
 
+Memtable::~Memtable() {
+  if (origin_) origin_->snapshots_.fetch_sub(1, std::memory_order_release);
+}
+
+std::shared_ptr<const Memtable> Memtable::snapshot(const std::shared_ptr<Memtable>& table,
+                                                   std::span<const std::string> prefixes, uint64_t rows_max) {
+  CAIRN_ASSERT(!table->sealed_);
+  auto snapshot = std::make_shared<Memtable>(table->id_);
+  std::vector<MemEntry*>& rows = snapshot->sorted_;
+  std::vector<std::string_view> ascending(prefixes.begin(), prefixes.end());
+  std::ranges::sort(ascending);
+  std::optional<std::string_view> taken;
+  for (const std::string_view prefix : ascending) {
+    if (taken && prefix.starts_with(*taken)) continue;
+    taken = prefix;
+    const auto is_under_prefix = [prefix](const MemEntry* entry) { return entry->key().starts_with(prefix); };
+    for (BTree::Position leaf = table->lower_bound(prefix); leaf.at != nullptr;
+         leaf = BTree::Position::start_of(leaf.next)) {
+      const bool is_last = !prefix.empty() && !is_under_prefix(leaf.end[-1]);
+      rows.insert(rows.end(), leaf.at, is_last ? std::partition_point(leaf.at, leaf.end, is_under_prefix) : leaf.end);
+      if (rows.size() > rows_max) return nullptr;
+      if (is_last) break;
+    }
+  }
+  snapshot->rows_ = rows.size();
+  snapshot->prefixes_ = table->prefixes_;
+  snapshot->seal();
+  if (rows.empty()) return snapshot;
+  snapshot->origin_ = table;
+  table->snapshot_sequence_ = table->last_sequence_;
+  table->snapshots_.fetch_add(1, std::memory_order_relaxed);
+  return snapshot;
+}
+
+[[gnu::always_inline]] inline MemEntry* Memtable::new_entry(std::string_view key, std::string_view value,
+                                                            const MemEntry& head, SlotTable::Slot& slot) {
+  uint32_t ref = 0;
+  char* const raw = arena_.allocate(sizeof(MemEntry) + key.size() + value.size(), &ref);
+  auto* const entry = reinterpret_cast<MemEntry*>(raw);
+  *entry = head;
+  entry->value = write_raw(raw + sizeof(MemEntry), key);
+  write_raw(entry->value, value);
+  slot.ref = ref + 1;
+  return entry;
+}
+
 Memtable::Written Memtable::write(std::string_view key, std::string_view value, uint64_t hash, OpKind kind,
                                   uint64_t sequence, uint64_t time_ms, RowTag tag) {
   if (!slots_.reserved()) slots_.reserve();
+  last_sequence_ = sequence;
   const auto place = static_cast<uint32_t>(hash);
   SlotTable::Slot& slot = slots_.place(place, [&](uint32_t ref) { return entry_at(ref)->key() == key; });
+  const auto value_size = static_cast<uint32_t>(value.size());
+  const MemEntry head{
+      sequence, time_ms, nullptr, value_size, value_size, static_cast<uint32_t>(key.size()), static_cast<uint8_t>(kind),
+      tag};
   if (slot.ref != 0) {
     MemEntry* entry = entry_at(slot.ref);
+    if (may_be_in_snapshot(*entry)) [[unlikely]] {
+      MemEntry* const newer = new_entry(key, value, head, slot);
+      tree_.replace(newer);
+      return {newer, false, entry->tag};
+    }
     if (value.size() > entry->value_capacity) {
       // Growing values (appends, counters) get a little slack.
       entry->value_capacity = static_cast<uint32_t>(value.size() + value.size() / 4);
       entry->value = arena_.allocate(entry->value_capacity);
     }
     write_raw(entry->value, value);
-    entry->value_size = static_cast<uint32_t>(value.size());
+    entry->value_size = value_size;
     entry->kind = static_cast<uint8_t>(kind);
     entry->sequence = sequence;
     entry->time_ms = time_ms;
     return {entry, false, std::exchange(entry->tag, tag)};
   }
-  uint32_t ref = 0;
-  char* raw = arena_.allocate(sizeof(MemEntry) + key.size() + value.size(), &ref);
-  auto* entry = reinterpret_cast<MemEntry*>(raw);
-  char* bytes = raw + sizeof(MemEntry);
-  *entry = {sequence,
-            time_ms,
-            bytes + key.size(),
-            static_cast<uint32_t>(value.size()),
-            static_cast<uint32_t>(value.size()),
-            static_cast<uint32_t>(key.size()),
-            static_cast<uint8_t>(kind),
-            tag};
-  write_raw(write_raw(bytes, key), value);
-  slot = {place, ref + 1};
+  slot = {place, 0};
+  MemEntry* const entry = new_entry(key, value, head, slot);
   slots_.added(place);
   ++rows_;
   if (keeps_order_) {
@@ -99,10 +145,15 @@ void Memtable::make_order() const {
 }
 
 BTree::Position Memtable::lower_bound_in_array(std::string_view key) const {
-  const auto found = std::lower_bound(sorted_.begin(), sorted_.end(), key,
-                                      [](const MemEntry* entry, std::string_view k) { return entry->key() < k; });
+  const auto found = std::ranges::partition_point(
+      sorted_, [key](const MemEntry* entry) { return compare_keys(entry->key(), key) < 0; });
   if (found == sorted_.end()) return {};
   return {&*found, sorted_.data(), sorted_.data() + sorted_.size(), nullptr};
+}
+
+const MemEntry* Memtable::find_in_array(std::string_view key) const {
+  const BTree::Position found = lower_bound_in_array(key);
+  return found.at != nullptr && found.entry()->key() == key ? found.entry() : nullptr;
 }
 
 BTree::Position Memtable::last_below(std::string_view key) const {

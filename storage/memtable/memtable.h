@@ -1,7 +1,8 @@
 // The buffer of the newest writes of one tablet: one version of each row, found by hash; put in order only when
 // somebody asks for order (a scan, the flush), for most rows are overwritten or read by key before that.
 //
-// Thread safety: one writer and reader (the loop) until sealed by its owner; then any reader.
+// Thread safety: one writer and reader (the loop) until sealed by its owner; then any reader. Other threads read a
+// table that is still written through a snapshot().
 // Ownership:     owns all bytes. A view is valid until the row is written again, or, once sealed, as long as
 // the table.
 #pragma once
@@ -11,6 +12,8 @@
 #include <cstdint>
 #include <memory>
 #include <mutex>
+#include <span>
+#include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
@@ -31,6 +34,14 @@ class Memtable {
       : id_(id), arena_(std::move(slabs)), keeps_order_(keep_order), tree_(tree_arena_) {}
   Memtable(const Memtable&) = delete;
   Memtable& operator=(const Memtable&) = delete;
+  ~Memtable();
+
+  // Returns a sealed table with the rows that `table` now has under these prefixes, and with its deleted prefixes. It
+  // copies no row, and keeps `table` alive. Null: there are more than `rows_max` such rows.
+  //
+  // Invariant: while a snapshot exists, no entry that it may have is changed. A write makes a new one instead.
+  static std::shared_ptr<const Memtable> snapshot(const std::shared_ptr<Memtable>& table,
+                                                  std::span<const std::string> prefixes, uint64_t rows_max);
 
   // What a write has found.
   struct Written {
@@ -55,7 +66,7 @@ class Memtable {
 
   // The row's entry, a tombstone included, whether or not a deleted prefix covers it; null = no entry.
   [[gnu::always_inline]] const MemEntry* find(std::string_view key, uint64_t hash) const {
-    if (!slots_.reserved()) return nullptr;
+    if (!slots_.reserved()) return origin_ ? find_in_array(key) : nullptr;
     const MemEntry* entry = nullptr;
     const SlotTable::Slot& slot = slots_.find(static_cast<uint32_t>(hash), [&](uint32_t ref) {
       entry = entry_at(ref);
@@ -104,7 +115,12 @@ class Memtable {
   // Both strings first: they travel in registers. Through the stack, a write would wait for what was just decoded.
   Written write(std::string_view key, std::string_view value, uint64_t hash, OpKind kind, uint64_t sequence,
                 uint64_t time_ms, RowTag tag);
+  MemEntry* new_entry(std::string_view key, std::string_view value, const MemEntry& head, SlotTable::Slot& slot);
+  bool may_be_in_snapshot(const MemEntry& entry) const {
+    return entry.sequence <= snapshot_sequence_ && snapshots_.load(std::memory_order_acquire) != 0;
+  }
   void make_order() const;
+  const MemEntry* find_in_array(std::string_view key) const;
   BTree::Position lower_bound_in_array(std::string_view key) const;
   MemEntry* entry_at(uint32_t ref) const { return reinterpret_cast<MemEntry*>(arena_.at(ref - 1)); }
 
@@ -126,6 +142,10 @@ class Memtable {
   uint64_t rows_ = 0, deletions_ = 0;
   PrefixTombstones prefixes_;
   uint64_t prefix_bytes_ = 0;
+  uint64_t last_sequence_ = 0;      // That of the newest row.
+  uint64_t snapshot_sequence_ = 0;  // last_sequence_ at the newest snapshot.
+  std::atomic<uint32_t> snapshots_ = 0;
+  std::shared_ptr<Memtable> origin_;  // In a snapshot: the table that owns the entries of `sorted_`.
 };
 
 // Rows in key order, tombstones included. Writing to the table in between invalidates it.

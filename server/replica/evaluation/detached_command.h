@@ -91,7 +91,7 @@ class DetachedCommand final : private RowView, private BulkWriter {
   void cancel() { cancelled_ = true; }  // Stops the evaluation early, because nobody will ask for its result.
 
   // The snapshot of the tablet that the command reads. If it reports an error, the command has no result.
-  const storage::PinnedRows& pinned() const { return *pinned_; }
+  storage::PinnedRows& pinned() { return *pinned_; }
   // True: the command cannot run in the background, and the leader has to evaluate it on the loop.
   bool leader_wanted() const { return leader_wanted_; }
   // The next part of the large result to propose. Empty: only effects() are left to propose.

@@ -20,8 +20,9 @@ constexpr size_t kUnsortedRowsMax = 8192;
 const Overlay::SortedRows& Overlay::sorted() {
   if (sorted_) return *sorted_;
   SortedRows& rows = sorted_.emplace();
+  auto hint = rows.end();
   for (Write& write : writes_) {
-    if (write.newest) write.sorted = rows.insert({&write}).first;
+    if (write.newest) hint = std::next(write.sorted = rows.insert(hint, SortedRow{&write}));
   }
   return rows;
 }
@@ -45,6 +46,14 @@ void Overlay::write(BatchPosition position, std::string_view key, std::string_vi
   if (rows_ > kUnsortedRowsMax) (void)sorted();
 }
 
+// The rows of a new or copied collection come in ascending order, so the place behind the previous write is tried
+// first.
+Overlay::SortedRows::iterator Overlay::sort_in_last_write() {
+  const auto last = std::prev(writes_.end());
+  const auto hint = last == writes_.begin() ? sorted_->end() : std::next(std::prev(last)->sorted);
+  return sorted_->insert(hint, SortedRow{&*last});
+}
+
 [[gnu::always_inline]] inline Overlay::Write* Overlay::make_newest(Write& write) {
   Write* const before = std::exchange(link_of(write.key, write.hash), &write);
   write.newest = true;
@@ -55,7 +64,7 @@ void Overlay::write(BatchPosition position, std::string_view key, std::string_vi
     ++rows_;
   }
   if (sorted_) {
-    write.sorted = before != nullptr ? before->sorted : sorted_->insert({&write}).first;
+    write.sorted = before != nullptr ? before->sorted : sort_in_last_write();
     write.sorted->newest = &write;
   }
   return before;

@@ -85,7 +85,8 @@ class Overlay {
     while (*link != nullptr && ((*link)->hash != hash || (*link)->key != key)) link = &(*link)->next_in_bucket;
     return *link;
   }
-  Write* make_newest(Write& write);  // returns the write that was the newest
+  Write* make_newest(Write& write);           // returns the write that was the newest
+  SortedRows::iterator sort_in_last_write();  // Requires: its key is new.
   void remove(const Write& write);
   void grow();
   void release_indexes();

@@ -1,8 +1,14 @@
 #include "storage/tablet/reads/borrowed_blocks.h"
 
 #include <algorithm>
+#include <bit>
 
 namespace cairn::storage {
+namespace {
+std::pair<uintptr_t, uint32_t> place_of_block(const Sstable& table, uint32_t ordinal) {
+  return {std::bit_cast<uintptr_t>(&table), ordinal};
+}
+}  // namespace
 
 BorrowedBlocks::BorrowedBlocks(BlockCache& cache, const Version& version, std::span<const std::string> prefixes) {
   uint64_t lookups_left = kLookupsMax, bytes_left = std::min(kBytesMax, cache.capacity() / 4);
@@ -14,7 +20,8 @@ BorrowedBlocks::BorrowedBlocks(BlockCache& cache, const Version& version, std::s
     for (uint32_t ordinal = begin; ordinal < end; ++ordinal) {
       const Block* block = cache.find(*table.cached(), ordinal, BlockUse::kScan);
       if (block == nullptr || block->bytes() > bytes_left) continue;
-      if (blocks_.try_emplace({&table, ordinal}, block->shared_from_this()).second) bytes_left -= block->bytes();
+      blocks_.push_back({place_of_block(table, ordinal), block->shared_from_this()});
+      bytes_left -= block->bytes();
     }
   };
   for (const std::string& prefix : prefixes) {
@@ -25,11 +32,20 @@ BorrowedBlocks::BorrowedBlocks(BlockCache& cache, const Version& version, std::s
         borrow_between(*run.tables[static_cast<size_t>(info - run.infos.begin())], prefix, last);
     }
   }
+  std::ranges::sort(blocks_, {}, &Borrowed::place);
+  spare_bytes_ = std::min(bytes_left, cache.room());
 }
 
 const Block* BorrowedBlocks::find(const Sstable& table, uint32_t ordinal) const {
-  const auto found = blocks_.find({&table, ordinal});
-  return found != blocks_.end() ? found->second.get() : nullptr;
+  const auto place = place_of_block(table, ordinal);
+  const auto found = std::ranges::lower_bound(blocks_, place, {}, &Borrowed::place);
+  return found != blocks_.end() && found->place == place ? found->block.get() : nullptr;
+}
+
+bool BorrowedBlocks::try_to_reserve(uint64_t bytes) {
+  if (bytes > spare_bytes_) return false;
+  spare_bytes_ -= bytes;
+  return true;
 }
 
 }  // namespace cairn::storage

@@ -2,11 +2,11 @@
 // starts. Otherwise each long command would read, verify and decompress them again.
 #pragma once
 
-#include <map>
 #include <memory>
 #include <span>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "storage/cache/block_cache.h"
 #include "storage/version/version.h"
@@ -25,9 +25,16 @@ class BorrowedBlocks {
 
   // Null: the block has to be read. Requires: the version is still alive.
   const Block* find(const Sstable& table, uint32_t ordinal) const;
+  // Whether the reader may keep a further block, in order to give it to the cache afterwards.
+  bool try_to_reserve(uint64_t bytes);
 
  private:
-  std::map<std::pair<const Sstable*, uint32_t>, std::shared_ptr<const Block>> blocks_;
+  struct Borrowed {
+    std::pair<uintptr_t, uint32_t> place;  // The address of the table, and the block's ordinal.
+    std::shared_ptr<const Block> block;
+  };
+  std::vector<Borrowed> blocks_;  // Sorted by place.
+  uint64_t spare_bytes_ = 0;
 };
 
 }  // namespace cairn::storage

@@ -9,36 +9,15 @@
 
 namespace cairn::storage {
 namespace {
-// pin() copies at most this much of the mutable memtable. If more is needed, it seals the memtable instead.
-constexpr uint64_t kPinnedRowsMax = 2048;
-constexpr uint64_t kPinnedBytesMax = 1u << 20;
-
-std::shared_ptr<const Memtable> copy_memtable_under_prefixes(const Memtable& table,
-                                                             std::span<const std::string> prefixes) {
-  if (table.unsorted() > kPinnedRowsMax || table.prefixes().size() > kPinnedRowsMax) return nullptr;
-  auto copy = std::make_shared<Memtable>(table.id());
-  std::vector<PrefixTombstone> deleted = table.prefixes().list();
-  for (const PrefixTombstone& one : deleted) copy->remove_prefix(one.prefix, one.sequence, one.time_ms);
-  MemtableCursor cursor(table);
-  for (const std::string& prefix : prefixes) {
-    for (auto at = cursor.seek(prefix); at == CursorState::kRow && cursor.row().key.starts_with(prefix);
-         at = cursor.next()) {
-      const Row& row = cursor.row();
-      if (copy->rows() == kPinnedRowsMax || copy->bytes() + row.value.size() > kPinnedBytesMax) return nullptr;
-      if (row.kind == OpKind::kPut) {
-        copy->put(row.key, hash64(row.key), row.value, row.sequence, row.time_ms);
-      } else {
-        copy->remove(row.key, hash64(row.key), row.sequence, row.time_ms);
-      }
-    }
-  }
-  copy->seal();
-  return copy;
-}
+// pin() shares the rows of the mutable memtable. It seals the memtable instead if the loop would have to list, sort or
+// copy more than this.
+constexpr uint64_t kSharedRowsMax = 65'536, kRowsToSortMax = 8192, kDeletedPrefixesMax = 2048;
+constexpr uint64_t kRecentBlockBytesMax = 1U << 20U;
 }  // namespace
 
 std::shared_ptr<PinnedRows> TabletImpl::pin(std::span<const std::string> prefixes) {
-  auto newest = copy_memtable_under_prefixes(*mutable_, prefixes);
+  const bool is_quick = mutable_->unsorted() <= kRowsToSortMax && mutable_->prefixes().size() <= kDeletedPrefixesMax;
+  auto newest = is_quick ? Memtable::snapshot(mutable_, prefixes, kSharedRowsMax) : nullptr;
   if (!newest) flush();
   ReadView pinned = sealed_view();
   if (newest) pinned.memtables.insert(pinned.memtables.begin(), std::move(newest));
@@ -48,18 +27,30 @@ std::shared_ptr<PinnedRows> TabletImpl::pin(std::span<const std::string> prefixe
   return std::make_shared<PinnedRows>(std::move(pinned), std::move(empty), life_, unfit(), std::move(borrowed));
 }
 
-void TabletImpl::report(const PinnedRows& rows) {
-  if (const auto& error = rows.error(); error && rows.life() == life_) report_corruption(*error);
+// Without the blocks in the cache, a key that only long commands use would come from the disk every time.
+void TabletImpl::report(PinnedRows& rows) {
+  std::vector<DiskSource::Loaded> blocks = rows.take_loaded_blocks();
+  if (rows.life() != life_) return;
+  if (const auto& error = rows.error()) return report_corruption(*error);
+  if (&rows.version() != version_.get()) return;  // The cache may have been told to forget their tables.
+  for (auto& [table, ordinal, use, block] : blocks) store_.bring_to_cache(std::move(table), ordinal, std::move(block));
+}
+
+Result<const Block*> PinnedRows::load_from_disk(const Sstable& table, uint32_t ordinal, BlockUse use) {
+  CAIRN_TRY(const Block* block, disk_.load(table, ordinal, use));
+  if (borrowed_.try_to_reserve(block->bytes()))
+    loaded_.push_back({table.cached(), ordinal, use, block->shared_from_this()});
+  return block;
 }
 
 Result<const Block*> PinnedRows::load(const Sstable& table, uint32_t ordinal, BlockUse use) {
   if (const Block* block = borrowed_.find(table, ordinal)) return block;
-  if (use == BlockUse::kScan) return disk_.load(table, ordinal, use);
+  if (use == BlockUse::kScan) return load_from_disk(table, ordinal, use);
   auto* found =
       std::ranges::find_if(recent_, [&](const RecentBlock& b) { return b.table == &table && b.ordinal == ordinal; });
   if (found == recent_.end()) {
-    CAIRN_TRY(const Block* block, disk_.load(table, ordinal, use));
-    if (block->bytes() > kPinnedBytesMax) return block;
+    CAIRN_TRY(const Block* block, load_from_disk(table, ordinal, use));
+    if (block->bytes() > kRecentBlockBytesMax) return block;
     *--found = {&table, ordinal, block->shared_from_this()};
   }
   std::rotate(recent_.begin(), found, found + 1);

@@ -5,6 +5,8 @@
 #include <functional>
 #include <optional>
 #include <string>
+#include <utility>
+#include <vector>
 
 #include "storage/rows/row_page.h"
 #include "storage/tablet/reads/borrowed_blocks.h"
@@ -29,6 +31,9 @@ class PinnedRows final : private BlockSource {
 
   const std::optional<Error>& error() const { return error_; }
   uint64_t life() const { return life_; }
+  const Version& version() const { return *view_.version; }
+  // Returns blocks that came from the disk, as far as the cache had room for them when the rows were pinned.
+  std::vector<DiskSource::Loaded> take_loaded_blocks() { return std::exchange(loaded_, {}); }
 
  private:
   struct RecentBlock {
@@ -37,13 +42,15 @@ class PinnedRows final : private BlockSource {
     std::shared_ptr<const Block> block;
   };
   Result<const Block*> load(const Sstable& table, uint32_t ordinal, BlockUse use) override;
+  Result<const Block*> load_from_disk(const Sstable& table, uint32_t ordinal, BlockUse use);
 
   const ReadView view_;
-  const BorrowedBlocks borrowed_;
+  BorrowedBlocks borrowed_;
   EmptyStretches empty_;
   const uint64_t life_;
   std::optional<Error> error_;
   DiskSource disk_{0};
+  std::vector<DiskSource::Loaded> loaded_;
   // A private cache of the blocks where searches began, newest first. The block cache is not thread safe.
   std::array<RecentBlock, 64> recent_;
 };

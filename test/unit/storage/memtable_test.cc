@@ -9,6 +9,56 @@
 
 namespace cairn::storage {
 
+TEST_CASE("a snapshot of a memtable keeps the rows under its prefixes, whatever is written later") {
+  using Rows = std::map<std::string, std::string>;
+  const auto rows_of = [](const Memtable& table) {
+    Rows rows;
+    MemtableCursor cursor(table);
+    for (CursorState at = cursor.seek({}); at == CursorState::kRow; at = cursor.next()) {
+      const Row& row = cursor.row();
+      REQUIRE((rows.empty() || rows.rbegin()->first < row.key));
+      REQUIRE(table.find(row.key, hash64(row.key))->sequence == row.sequence);
+      rows.emplace(row.key, row.kind == OpKind::kPut ? row.value : "deleted");
+    }
+    return rows;
+  };
+  SeededRandom random(1);
+  const auto table = std::make_shared<Memtable>(1);
+  Rows model;
+  std::vector<std::pair<std::shared_ptr<const Memtable>, Rows>> snapshots;
+  uint64_t sequence = 0;
+  for (int round = 0; round < 60; ++round) {
+    // Runs of ascending keys lie between others, as the rows of collections do.
+    for (uint64_t left = random.below(300), number = 0; left > 0; --left) {
+      number = random.chance(0.9) ? number + 1 : random.below(3000);
+      const std::string key = std::to_string(number), value(random.below(30), static_cast<char>('a' + (round % 26)));
+      const bool deletes = random.chance(0.1);
+      deletes ? table->remove(key, hash64(key), ++sequence, 0) : table->put(key, hash64(key), value, ++sequence, 0);
+      model[key] = deletes ? "deleted" : value;
+    }
+    std::vector<std::string> prefixes;
+    for (uint64_t left = random.below(4); left > 0; --left)
+      prefixes.push_back(random.chance(0.1) ? "" : std::to_string(random.below(30)));
+    Rows wanted = model;
+    std::erase_if(wanted, [&](const auto& row) {
+      return std::ranges::none_of(prefixes, [&](const std::string& prefix) { return row.first.starts_with(prefix); });
+    });
+    if (!wanted.empty()) CHECK(Memtable::snapshot(table, prefixes, wanted.size() - 1) == nullptr);
+    snapshots.emplace_back(Memtable::snapshot(table, prefixes, wanted.size()), wanted);
+    for (const auto& [snapshot, rows] : snapshots) {
+      REQUIRE(rows_of(*snapshot) == rows);
+      REQUIRE(snapshot->find("absent", hash64("absent")) == nullptr);
+    }
+    REQUIRE(rows_of(*table) == model);
+    if (random.chance(0.3)) snapshots.clear();
+  }
+
+  snapshots.clear();
+  const uint64_t bytes = table->bytes();
+  for (const auto& [key, value] : model) table->put(key, hash64(key), "", ++sequence, 0);
+  CHECK(table->bytes() == bytes);  // Without a snapshot, rows are overwritten in place again.
+}
+
 TEST_CASE("a memtable keeps the order of std::map for keys of every shape") {
   for (uint64_t seed = 1; seed <= 20; ++seed) {
     SeededRandom random(seed);
