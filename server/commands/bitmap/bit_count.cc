@@ -31,11 +31,14 @@ __attribute__((target("popcnt"))) uint64_t count_with_popcnt(std::string_view by
 // A shuffle looks up the counts of 32 half bytes at once. The sums of one step fit into bytes.
 __attribute__((target("avx2,popcnt"))) uint64_t count_with_avx2(std::string_view bytes) {
   constexpr size_t kStepBytes = 8 * sizeof(__m256i);
+  constexpr size_t kCacheLineBytes = 64, kBytesAhead = 2048;  // The CPU's own prefetching stops at each page.
   const __m256i counts = _mm256_broadcastsi128_si256(_mm_setr_epi8(0, 1, 1, 2, 1, 2, 2, 3, 1, 2, 2, 3, 2, 3, 3, 4));
   const __m256i low_half = _mm256_set1_epi8(0x0f), zero = _mm256_setzero_si256();
   __m256i totals = zero;
   for (; bytes.size() >= kStepBytes; bytes.remove_prefix(kStepBytes)) {
     __m256i sums = zero;
+#pragma GCC unroll 4
+    for (size_t at = 0; at < kStepBytes; at += kCacheLineBytes) __builtin_prefetch(bytes.data() + kBytesAhead + at);
 #pragma GCC unroll 8
     for (size_t at = 0; at < kStepBytes; at += sizeof(__m256i)) {
       const __m256i next = _mm256_loadu_si256(reinterpret_cast<const __m256i*>(bytes.data() + at));

@@ -196,6 +196,9 @@ EvalStatus evaluate_bitop(EvalContext& ctx, Argv argv) {
   if (const Answered answered = find_longest_source_length(ctx, argv.subspan(3), longest)) return *answered;
   if (target_missing) return EvalStatus::kNeedsRows;
   if (longest > kStringBytesMax) return evaluate_sparse_bitop(ctx, op, argv, longest);
+  // Large sources would delay the other clients of the event loop.
+  constexpr size_t kCombinedBytesInUnit = 1024;
+  if (!ctx.rows.work.spend(longest * (argv.size() - 2) / kCombinedBytesInUnit)) return EvalStatus::kNeedsRows;
 
   std::string& result = value_scratch();
   result.assign(longest, op == BitOp::kAnd || op == BitOp::kNot ? '\xff' : '\0');

@@ -9,6 +9,8 @@
 namespace cairn::server {
 namespace {
 constexpr uint64_t kPatchLookupsMax = 4;  // Most patches are absent, so a scan pays sooner than for chunks.
+constexpr uint64_t kPatchesInWindow = 256;
+constexpr uint64_t kCopiedBytesMax = 16U << 10U;
 
 // Calls `piece` with the part of `bytes` that lies in [from, to). `bytes` begins at the offset `at`.
 void visit_overlapping_bytes(uint64_t from, uint64_t to, uint64_t at, std::string_view bytes, const PieceVisit& piece) {
@@ -111,8 +113,9 @@ KeyState StringRows::visit_chunks(uint64_t from, uint64_t to, const PieceVisit& 
     visit_overlapping_bytes(from, to, number * layout_.chunk_bytes, bytes, piece);
     return true;
   };
-  const KeyState state =
-      end - first <= kFewRows ? look_up_rows(first, end, std::ref(see)) : scan_rows(first, end, std::ref(see));
+  // On a background thread a lookup copies its row, and a scan does not.
+  const bool looks_up = end - first <= kFewRows && (rows_.bulk == nullptr || layout_.base_length <= kCopiedBytesMax);
+  const KeyState state = looks_up ? look_up_rows(first, end, std::ref(see)) : scan_rows(first, end, std::ref(see));
   return state == KeyState::kFound && next != end ? KeyState::kCorrupt : state;
 }
 
@@ -135,9 +138,6 @@ KeyState StringRows::visit_patches(uint64_t from, uint64_t to, const PieceVisit&
 
 // A view runs one scan at a time, so the patches are copied before the chunks are read.
 KeyState StringRows::visit_patched_chunks(uint64_t from, uint64_t to, const PieceVisit& piece) {
-  if (from >= to) return KeyState::kFound;
-  if (!rows_.take_memory(std::min(to - from, layout_.stored_bytes_max() - layout_.base_length)))
-    return KeyState::kNeedsRows;
   std::vector<std::pair<uint64_t, std::string>> patches;
   const KeyState state = visit_patches(from, to, [&](uint64_t at, auto bytes) { patches.emplace_back(at, bytes); });
   auto next = patches.begin();
@@ -166,7 +166,16 @@ KeyState StringRows::visit(uint64_t offset, uint64_t size, const PieceVisit& pie
   const auto show = [&](uint64_t at, std::string_view bytes) {
     visit_overlapping_bytes(offset, end, at, bytes, piece);
   };
-  KeyState state = visit_patched_chunks(offset, base_end, piece);
+  // A background thread reads without restarts, so it can take few patches at a time. Their copies then stay in the
+  // CPU's cache.
+  const uint64_t window = rows_.bulk != nullptr ? kPatchesInWindow * layout_.patch_bytes : base_end;
+  if (!rows_.take_memory(std::min({window, base_end - offset, layout_.stored_bytes_max() - layout_.base_length})))
+    return KeyState::kNeedsRows;
+  KeyState state = KeyState::kFound;
+  for (uint64_t from = offset, to = 0; from < base_end && state == KeyState::kFound; from = to) {
+    to = std::min(from - (from % window) + window, base_end);
+    state = visit_patched_chunks(from, to, piece);
+  }
   state = first_failure(state, visit_patches(base_end, end, std::ref(show)));
   const bool lacks_patches = size == layout_.length && patches_seen_ != layout_.patches;
   return state == KeyState::kFound && lacks_patches ? KeyState::kCorrupt : state;
