@@ -125,9 +125,10 @@ Result<CommandWords> classify_arguments(const CliTable& table, const CliCommand&
       continue;
     }
     // Misspelt configuration keys are reported later, by the configuration loader.
-    const std::string nearest = nearest_word(name, names);
-    const bool of_key = static_cast<size_t>(std::ranges::find(names, nearest) - names.begin()) >= options;
-    if (!command.takes_settings || !(of_key || name.contains('.')))
+    const auto is_nearest_to_key = [&] {
+      return static_cast<size_t>(std::ranges::find(names, nearest_word(name, names)) - names.begin()) >= options;
+    };
+    if (!command.takes_settings || !(name.contains('.') || is_nearest_to_key()))
       return unknown_cli_option_error(table, command, name, intended_word(name, names));
     sorted.settings.emplace_back(name.substr(2), name != word    ? word.substr(name.size() + 1)
                                                  : next_is_value ? words[++at]
