@@ -12,7 +12,7 @@
 namespace cairn {
 
 // Requires: `size` is at most the capacity. New bytes have no value yet.
-[[gnu::flatten]] inline void set_size(std::string& out, size_t size) {
+[[gnu::always_inline, gnu::flatten]] inline void set_size(std::string& out, size_t size) {
   if (size > out.capacity()) __builtin_unreachable();
   out.resize_and_overwrite(size, [size](char* /*bytes*/, size_t /*room*/) { return size; });
 }

@@ -1,5 +1,6 @@
 #include "base/checksum.h"
 
+#define XXH_INLINE_ALL  // A row key is hashed several times for each command.
 #include <xxhash.h>
 
 #include <array>

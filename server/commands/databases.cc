@@ -30,7 +30,8 @@ uint32_t selected_database_number(const EvalContext& ctx) {
 namespace {
 // A command may have events for a feed and no effects, and then still needs a log entry. A transaction across ranges
 // needs no such care, because it sends a share for events alone.
-EvalStatus evaluate_and_log_feed_events(EvalContext& ctx, const CommandSpec& spec, Argv argv) {
+[[gnu::always_inline]] inline EvalStatus evaluate_and_log_feed_events(EvalContext& ctx, const CommandSpec& spec,
+                                                                      Argv argv) {
   if (ctx.rows.range->feed.empty()) return spec.evaluate(ctx, argv);
   const size_t before = ctx.rows.written().count;
   const EvalStatus status = spec.evaluate(ctx, argv);

@@ -89,7 +89,7 @@ void Collection::decode() {
   if (!in.ok()) call_.refuse(kCorruptRow);
 }
 
-void Collection::set_version_and_row_prefix(uint64_t version) {
+[[gnu::always_inline]] inline void Collection::set_version_and_row_prefix(uint64_t version) {
   version_ = version;
   write_fixed(write_fixed(&row_key_[key_prefix_bytes_], sharding::RowKind::kCollection), std::byteswap(version));
 }

@@ -22,7 +22,7 @@ std::string first_row_name_for_hash(uint64_t hash) {
   return name;
 }
 
-void append_member_row_name(std::string& row, std::string_view member) {
+[[gnu::always_inline]] inline void append_member_row_name(std::string& row, std::string_view member) {
   char* const out = write_fixed(extend(row, kMemberAt + member.size()), kMemberPart);
   write_raw(write_fixed(out, std::byteswap(hash32(member))), member);
 }

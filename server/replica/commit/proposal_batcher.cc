@@ -27,7 +27,7 @@ uint64_t writer_session_id(const CommandCall& call) {
   return attempt ? full_session_id(attempt->ticket.client.node, attempt->ticket.client.session) : call.target.writer();
 }
 
-bool is_only_voter(const ReplicaState& replica) {
+[[gnu::always_inline]] inline bool is_only_voter(const ReplicaState& replica) {
   const consensus::Configuration& members = replica.core().configuration();
   return members.voters.size() == 1 && !members.joint();
 }
@@ -114,7 +114,7 @@ void ProposalBatcher::park_write(const CommandCall& call, RespWriter& reply, siz
 }
 
 // Each range of a node can fill a batch in the same iteration of the event loop, so the node's total includes these.
-void ProposalBatcher::count_open_batch() {
+[[gnu::always_inline]] inline void ProposalBatcher::count_open_batch() {
   replica_.metrics.pending_bytes -= counted_open_bytes_;
   counted_open_bytes_ = has_open() ? open_bytes() : 0;
   replica_.metrics.pending_bytes += counted_open_bytes_;

@@ -17,7 +17,7 @@ constexpr size_t kStreamedCommandsMin = 32;
 constexpr size_t kWeightOfScript = 8;
 constexpr size_t kRunCommandBytesMax = 128U << 10U;
 
-bool is_unordered(const ClientState& client) {
+[[gnu::always_inline]] inline bool is_unordered(const ClientState& client) {
   return client.orders_only_keys || client.of_node || client.import != 0 || client.reads >= Consistency::kOne ||
          client.writes >= Consistency::kOne;
 }
@@ -28,7 +28,7 @@ bool depends_on_key_uses(const CommandSpec& spec) {
   return (spec.flags & (kKeepsIdle | kRestoresUse)) != 0 || is_internal(spec.name);
 }
 
-bool is_same_lane(const Lane& one, const Lane& other) {
+[[gnu::always_inline]] inline bool is_same_lane(const Lane& one, const Lane& other) {
   return one.kind == other.kind && one.kind != Lane::Kind::kAlone &&
          (one.range == other.range || (one.is_local && other.is_local));
 }
