@@ -243,8 +243,10 @@ void CommandRunner::note_effects(const CommandCall& call, std::string_view opera
       replica.host.level() < kDatabaseZeroLevel)
     return false;
   const auto is_of_databases = [](std::string_view queued) {
-    const CommandSpec* inner = find_queued_command(Decoder(queued).bytes());
-    return inner == nullptr || database_command(*inner) != nullptr;
+    Decoder words(queued);
+    const CommandSpec* inner = find_queued_command(words.bytes());
+    return inner == nullptr ||
+           (inner->session == SessionCommand::kSelect ? words.bytes() != "0" : database_command(*inner) != nullptr);
   };
   const bool uses_databases = is_exec(spec) && has_databases(replica.shape) && call.argv.size() > 2 &&
                               std::ranges::any_of(call.argv.subspan(2), is_of_databases);

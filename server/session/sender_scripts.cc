@@ -131,7 +131,7 @@ void CommandSender::send_script(const CommandSpec& spec, Argv argv) {
   const bool sole = place && choose_sole_range(of_sole_range, argv.size() > 3 ? argv[3] : "");
   const bool whole = sole || (place && places_.is_whole(place->keyspace));
   const bool keyless = argv[2] == "0", unplaced = keyless && !whole && !is_ordered(places_.selection().keyspace);
-  const bool follows_rules = lets_scripts_follow_rules(places_, client_, sink_);
+  const bool follows_rules = lets_scripts_follow_rules(places_, client_, sink_, of_sole_range.keyspace);
   std::string header;
   std::vector<std::string_view> resolved_words;
   const Account account{{&spec, nullptr, argv}};

@@ -324,9 +324,15 @@ void TransactionCommands::exec(const CommandSpec& spec, const Invocation* once) 
   } else if (std::ranges::any_of(queued, on_any_key) && !sender_.set_barrier_or_hold(*sent.spec, sent.argv)) {
     return;
   }
-  const bool follows_rules = lets_scripts_follow_rules(sender_.places(), client_, sink_);
+  // A transaction across keyspaces knows only database 0, and would take every other watched key for changed.
+  const auto is_in_other_database = [](const auto& watched) { return watched.first.second != 0; };
+  const bool watches_other_database = std::ranges::any_of(client_.transaction.watched(), is_in_other_database);
+  const bool follows_rules =
+      !watches_other_database && lets_scripts_follow_rules(sender_.places(), client_, sink_, place.keyspace);
   const Transaction transaction = std::exchange(client_.transaction, {});
   if (transaction.failed()) return sender_.answer_error("EXECABORT Transaction discarded because of previous errors.");
+  if (watches_other_database && transaction.place() == kAcrossKeyspaces)
+    return sender_.answer_error(kKeysOfOtherKeyspace);
   std::string watched;
   for (const auto& [key, mark] : transaction.watched()) {
     const std::string_view words[] = {key.first, mark};
@@ -403,7 +409,9 @@ void TransactionCommands::run_once(const Invocation& sent, const Invocation& com
   QueuedCommand queued{&spec, command.subcommand, {}, false, places.selection()};
   append_words(queued.words, command.argv);
   Token token = token_of(sent.argv[1], std::array{std::string_view(queued.words)}, true).value_or(Token());
-  const std::string resolved = script ? sender_.queued_script(queued, *place, places.follows_prefix_rules()) : "";
+  const std::string resolved =
+      script ? sender_.queued_script(queued, *place, lets_scripts_follow_rules(places, client_, sink_, place->keyspace))
+             : "";
   token.kept = !script || !is_failed_script(resolved);  // after NOSCRIPT it is free for the EVAL that follows
   token.owner = token_owner(client_.login.user->name);
   token.reads_any = !client_.login.restricted;

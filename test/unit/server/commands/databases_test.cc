@@ -239,6 +239,19 @@ TEST_CASE_METHOD(Databases,
   CHECK(last_reply(zero, {{"MULTI"}, link, {"INCR", "log:a"}, {"EXEC"}}) == "*2\r\n+OK\r\n:1\r\n");
 }
 
+TEST_CASE_METHOD(Databases, "EXEC does not take a key that was watched in another database for changed") {
+  create_keyspace({.strategy = {}, .number = 16});
+  const Words ping{"EVAL", "return redis.call('PING')", "0"};
+  CHECK(last_reply(two, {{"SELECT", "16"}, {"WATCH", "k", "a", "b"}, {"SELECT", "0"}, {"MULTI"}, ping, {"EXEC"}}) ==
+        "*1\r\n+PONG\r\n");
+}
+
+TEST_CASE_METHOD(Databases, "a transaction behind a prefix rule is refused if it watches another database") {
+  create_keyspace({.strategy = {}, .rules = {{.prefix = "log:"}}});
+  CHECK_THAT(last_reply(one, {{"WATCH", "k"}, {"SELECT", "0"}, {"MULTI"}, {"SET", "log:a", "v"}, {"EXEC"}}),
+             Catch::StartsWith("-CROSSSLOT"));
+}
+
 TEST_CASE_METHOD(Databases, "a transaction that lists an eventually consistent keyspace changes nothing") {
   create_keyspace(
       {.strategy = {}, .rules = {{.prefix = "log:"}}, .replication = {.protocol = consensus::Protocol::kQuorum}});

@@ -268,8 +268,9 @@ TEST_CASE("transactions and scripts wait on a node that has missed the first rul
   Session& session = cluster.client(*cluster.nodes[0]);
   REQUIRE(cluster.ask(session, {"SET", "page:1", "0"}) == "+OK\r\n");
   test::HarnessNode& stale = *cluster.nodes[2];
-  const std::vector<Session*> late{&cluster.client(stale), &cluster.client(stale), &cluster.client(stale)};
-  REQUIRE(cluster.last_reply(*late[2], {{"MULTI"}, {"INCRBY", "page:1", "100"}}) == "+QUEUED\r\n");
+  std::vector<Session*> late;
+  while (late.size() < 4) late.push_back(&cluster.client(stale));
+  REQUIRE(cluster.last_reply(*late[2], {{"MULTI"}, {"SELECT", "0"}, {"INCRBY", "page:1", "100"}}) == "+QUEUED\r\n");
   cluster.cut_off(stale);
   cluster.h.run_for(5 * kSecond);
   cluster.begin_job(Request::Kind::kBeginKeyMove, cluster.pages);
@@ -277,9 +278,10 @@ TEST_CASE("transactions and scripts wait on a node that has missed the first rul
   RuledCluster::send(*late[0], {{"EVAL", "return redis.call('INCRBY', 'page:1', 1)", "0"}});
   RuledCluster::send(*late[1], {{"EVAL", "return redis.call('INCRBY', KEYS[1], 10)", "1", "page:1"}});
   RuledCluster::send(*late[2], {{"EXEC"}});
+  RuledCluster::send(*late[3], {{"CAIRN.ONCE", "t", "EVAL", "return redis.call('INCRBY', 'page:1', 1000)", "1", "k"}});
   cluster.h.cut.clear();
-  for (Session* one : late) CHECK_THAT(cluster.receive(*one), Catch::Matches("(\\*1\r\n)?:[01]+\r\n"));
-  CHECK(cluster.ask(session, {"GET", "page:1"}) == "$3\r\n111\r\n");
+  for (Session* one : late) CHECK_THAT(cluster.receive(*one), Catch::Matches("(\\*2\r\n\\+OK\r\n)?:[01]+\r\n"));
+  CHECK(cluster.ask(session, {"GET", "page:1"}) == "$4\r\n1111\r\n");
 }
 
 TEST_CASE("a move into an existing keyspace leaves no trace if it is cancelled, and survives a flush of its target") {
