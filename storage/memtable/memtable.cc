@@ -7,6 +7,7 @@
 
 #include "base/append.h"
 #include "base/assert.h"
+#include "base/checksum.h"
 
 namespace cairn::storage {
 namespace {
@@ -31,6 +32,15 @@ void sort_by_heads(std::span<Headed> rows, int levels) {
     end = std::find_if(first, rows.end(), [head = first->first](const Headed& row) { return row.first != head; });
     if (end - first > 1) sort_by_heads({first, end}, levels - 1);
   }
+}
+
+// Shared rows keep their whole table in memory, also after its flush. A few are not worth that.
+bool are_cheap_to_copy(std::span<MemEntry* const> rows) {
+  constexpr size_t kRowsMax = 256, kBytesMax = 256U << 10U;
+  if (rows.size() > kRowsMax) return false;
+  size_t bytes = 0;
+  for (const MemEntry* row : rows) bytes += row->key_size + row->value_size;
+  return bytes <= kBytesMax;
 }
 }  // namespace
 
@@ -58,13 +68,19 @@ std::shared_ptr<const Memtable> Memtable::snapshot(const std::shared_ptr<Memtabl
       if (is_last) break;
     }
   }
-  snapshot->rows_ = rows.size();
   snapshot->prefixes_ = table->prefixes_;
+  if (are_cheap_to_copy(rows)) {
+    for (const MemEntry* row : std::exchange(rows, {})) {
+      snapshot->write(row->key(), {row->value, row->value_size}, hash64(row->key()), static_cast<OpKind>(row->kind),
+                      row->sequence, row->time_ms, row->tag);
+    }
+  } else {
+    snapshot->rows_ = rows.size();
+    snapshot->origin_ = table;
+    table->snapshot_sequence_ = table->last_sequence_;
+    table->snapshots_.fetch_add(1, std::memory_order_relaxed);
+  }
   snapshot->seal();
-  if (rows.empty()) return snapshot;
-  snapshot->origin_ = table;
-  table->snapshot_sequence_ = table->last_sequence_;
-  table->snapshots_.fetch_add(1, std::memory_order_relaxed);
   return snapshot;
 }
 

@@ -37,7 +37,7 @@ class Memtable {
   ~Memtable();
 
   // Returns a sealed table with the rows that `table` now has under these prefixes, and with its deleted prefixes. It
-  // copies no row, and keeps `table` alive. Null: there are more than `rows_max` such rows.
+  // copies only a few rows, and otherwise shares them and keeps `table` alive. Null: they are more than `rows_max`.
   //
   // Invariant: while a snapshot exists, no entry that it may have is changed. A write makes a new one instead.
   static std::shared_ptr<const Memtable> snapshot(const std::shared_ptr<Memtable>& table,
