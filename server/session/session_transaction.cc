@@ -325,7 +325,9 @@ void TransactionCommands::exec(const CommandSpec& spec, const Invocation* once) 
     return;
   }
   // A transaction across keyspaces knows only database 0, and would take every other watched key for changed.
-  const auto is_in_other_database = [](const auto& watched) { return watched.first.second != 0; };
+  const auto is_in_other_database = [](const auto& watched) {
+    return watched.first.second != 0 && watched.first.second != kAcrossKeyspaces.database;
+  };
   const bool watches_other_database = std::ranges::any_of(client_.transaction.watched(), is_in_other_database);
   const bool follows_rules =
       !watches_other_database && lets_scripts_follow_rules(sender_.places(), client_, sink_, place.keyspace);

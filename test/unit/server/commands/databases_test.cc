@@ -250,6 +250,7 @@ TEST_CASE_METHOD(Databases, "a transaction behind a prefix rule is refused if it
   create_keyspace({.strategy = {}, .rules = {{.prefix = "log:"}}});
   CHECK_THAT(last_reply(one, {{"WATCH", "k"}, {"SELECT", "0"}, {"MULTI"}, {"SET", "log:a", "v"}, {"EXEC"}}),
              Catch::StartsWith("-CROSSSLOT"));
+  CHECK(last_reply(zero, {{"WATCH", "k", "log:a"}, {"MULTI"}, {"SET", "log:a", "v"}, {"EXEC"}}) == "*1\r\n+OK\r\n");
 }
 
 TEST_CASE_METHOD(Databases, "a transaction that lists an eventually consistent keyspace changes nothing") {
