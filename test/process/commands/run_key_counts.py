@@ -3,7 +3,7 @@
 import re
 import time
 
-from harness.cluster import Cluster, expect, http_request, metrics, wait_for
+from harness.cluster import FIXED_LEADERS, Cluster, expect, http_request, metrics, wait_for
 from harness.runner import Runner
 
 SETTLED_S = 2.0  # after the last write
@@ -36,7 +36,7 @@ def load(client, names, *options):
 
 def counts(workspace):
     """The counts of keys and expiries stay exact through overwrites, deletions, a failover and a restart."""
-    cluster = Cluster(workspace.path, 3).start()
+    cluster = Cluster(workspace.path, 3, FIXED_LEADERS).start()  # Otherwise the pipelines gather all leaders on one node.
     names = ["k%d" % i for i in range(20000)]
     with cluster.nodes[0].client_connection(30) as client:
         load(client, names)
