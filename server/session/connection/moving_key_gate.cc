@@ -4,6 +4,7 @@
 
 #include "server/commands/databases.h"
 #include "server/commands/keys.h"
+#include "server/commands/transaction.h"
 #include "sharding/slot.h"
 
 namespace cairn::server {
@@ -102,7 +103,8 @@ void MovingKeyGate::follow_switches(const std::function<void(const Invocation&)>
   }
 }
 
-// A range takes the mark of another range for a change. So one watched key that has moved makes the EXEC return nil.
+// One watched key that has moved makes the EXEC return nil, so the others are dropped. Its mark is made that of an
+// expired key: a WATCH that has waited for the switch has a mark of the new range, which would find no change in it.
 void MovingKeyGate::watch_again(const Transaction& before) {
   const std::optional<KeyPlace> place = before.place();
   if (before.watched().empty() || !place) return;
@@ -111,7 +113,9 @@ void MovingKeyGate::watch_again(const Transaction& before) {
     const auto& [key, database] = watched;
     const KeyspaceId keyspace = choices_.keyspace_of({0, choices_.successor_of(place->keyspace), database}, key);
     if (keyspace == place->keyspace || *place == kAcrossKeyspaces) continue;
-    transaction.watch(key, database, mark);
+    WatchMark expired = WatchMark::decode(mark).value_or(WatchMark());
+    expired.expire_ms = 1;
+    transaction.watch(key, database, expired.encode());
     return transaction.use_place({keyspace, sharding::key_slot(key)}, key);
   }
   for (const auto& [watched, mark] : before.watched()) transaction.watch(watched.first, watched.second, mark);
