@@ -1,6 +1,7 @@
 #include "server/session/connection/moving_key_gate.h"
 
 #include <algorithm>
+#include <ranges>
 
 #include "server/commands/databases.h"
 #include "server/commands/keys.h"
@@ -103,19 +104,17 @@ void MovingKeyGate::follow_switches(const std::function<void(const Invocation&)>
   }
 }
 
-// One watched key that has moved makes the EXEC return nil, so the others are dropped. Its mark is made that of an
-// expired key: a WATCH that has waited for the switch has a mark of the new range, which would find no change in it.
+// One watched key that has moved makes the EXEC return nil, so the others are dropped. The key gets an empty mark,
+// which every leader takes for a change. Its own may be valid, if the WATCH has waited for the switch. The EXEC still
+// goes to a leader, because one with a token may have committed before.
 void MovingKeyGate::watch_again(const Transaction& before) {
   const std::optional<KeyPlace> place = before.place();
   if (before.watched().empty() || !place) return;
   Transaction& transaction = client_.transaction;
-  for (const auto& [watched, mark] : before.watched()) {
-    const auto& [key, database] = watched;
+  for (const auto& [key, database] : before.watched() | std::views::keys) {
     const KeyspaceId keyspace = choices_.keyspace_of({0, choices_.successor_of(place->keyspace), database}, key);
     if (keyspace == place->keyspace || *place == kAcrossKeyspaces) continue;
-    WatchMark expired = WatchMark::decode(mark).value_or(WatchMark());
-    expired.expire_ms = 1;
-    transaction.watch(key, database, expired.encode());
+    transaction.watch(key, database, WatchMark{.moment = {}, .database = database}.encode());
     return transaction.use_place({keyspace, sharding::key_slot(key)}, key);
   }
   for (const auto& [watched, mark] : before.watched()) transaction.watch(watched.first, watched.second, mark);
