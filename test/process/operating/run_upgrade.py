@@ -34,6 +34,13 @@ def has_level(node):
     return level_of(node) == LEVEL
 
 
+def start_released(directory, nodes, settings):
+    """The previous release records its level a moment after it is ready. Until then its data counts as that of an older one."""
+    cluster = Cluster(directory, nodes, settings, RELEASED).start()
+    wait_for(lambda: all(level_of(node) == LEVEL - 1 for node in cluster.nodes), "the level of the previous release")
+    return cluster
+
+
 class ConvergentRows:
     """Rows of keyspaces without one leader, and a client that goes on writing through the nodes that are up."""
 
@@ -137,7 +144,7 @@ class ClusterUnderLoad:
     """Three nodes of the previous release, whose builds are replaced one at a time while clients write."""
 
     def __init__(self, workspace, settings=None, rate=3000):
-        self.cluster = Cluster(workspace.path, 3, settings, RELEASED).start()
+        self.cluster = start_released(workspace.path, 3, settings)
         ask(self.cluster.nodes[0], "SET", "old", "value")
         ask(self.cluster.nodes[0], "HSET", "old hash", *(word for i in range(200) for word in (i, "x" * 50_000)))
         self.load = Load(self.cluster.ports(), rate=rate)
@@ -205,6 +212,8 @@ def upgrade(workspace):
     replace(second, BINARY)
     wait_for(lambda: all(map(has_level, cluster.nodes)), "the new level on all nodes")
     site.check_old_keys(third)
+    # The pipelines of the load have gathered the leaders on one node, which would keep all its replicas.
+    cairnd_at(first, "config", "set", "cluster.follow_clients=false")
     join(cluster)
     wait_for(lambda: all(abs(node["ranges_held"] - 15) <= 3 for node in get(cluster, "/v1/nodes")), "a share for a fourth node", 60)
     order(cluster, "/v1/ranges/1/split")
@@ -263,7 +272,7 @@ def hold_roll_back_and_finish(workspace):
 
 def finish_names_a_stopped_node(workspace):
     """The last report of a node that has just stopped does not raise the level, and neither does a refused request when it returns."""
-    cluster = Cluster(workspace.path, 3, {"cluster.ranges": 2}, RELEASED).start()
+    cluster = start_released(workspace.path, 3, {"cluster.ranges": 2})
     for node in cluster.nodes:
         node.terminate()
         node.start(binary=BINARY)
@@ -289,7 +298,7 @@ def finish_names_a_stopped_node(workspace):
 def joins(workspace):
     """Until the level rises, a new node of either build joins through a leader of the other one."""
     for name, leader, newcomer in (("released", RELEASED, BINARY), ("upgraded", BINARY, RELEASED)):
-        first = Cluster(workspace.sub(name), 1, {"cluster.ranges": 2}, RELEASED).start().nodes[0]
+        first = start_released(workspace.sub(name), 1, {"cluster.ranges": 2}).nodes[0]
         ask(first, "SET", "key", "value")
         first.terminate()
         first.start(binary=leader).wait_ready()
@@ -299,7 +308,7 @@ def joins(workspace):
 
 def with_a_password(workspace):
     """A cluster with a password and no other secret stays healthy through the upgrade, and then admits no node without it."""
-    cluster = Cluster(workspace.path, 3, {"cluster.ranges": 2, "requirepass": "word"}, RELEASED).start()
+    cluster = start_released(workspace.path, 3, {"cluster.ranges": 2, "requirepass": "word"})
     first = cluster.nodes[0]
     joining = ["--join", "127.0.0.1:%d" % first.peer]
     for node, binary in itertools.chain(((first, BINARY), (first, RELEASED)), ((node, BINARY) for node in cluster.nodes)):
