@@ -33,6 +33,8 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND NOT CAIRN_PROFILE)
   string(APPEND CMAKE_CXX_FLAGS_RELEASE " -fno-inline-functions -fno-schedule-insns2 -fno-gcse")
   # With the usual bound, a large unit has no room left to inline even the members of std::string_view.
   string(APPEND CMAKE_CXX_FLAGS_RELEASE " --param=inline-unit-growth=60")
+  # The path of one command does not fit into the instruction cache, and the padding before jump targets makes it longer.
+  string(APPEND CMAKE_CXX_FLAGS_RELEASE " -fno-align-jumps -fno-align-labels")
 endif()
 set(CMAKE_CXX_FLAGS_DEBUG "-Og -g1 -D_GLIBCXX_ASSERTIONS")
 if(MOLD)
