@@ -95,10 +95,12 @@ bool has_prefix_rule(const Attempt& attempt) {
 bool flushes_rule_atomically(const Attempt& attempt) {
   return attempt.atomic && has_prefix_rule(attempt) && any_command(attempt, &Command::flushes);
 }
-// A listing reads the keyspaces behind the rules, and a transaction across keyspaces knows only database 0.
-bool lists_rule_beside_database(const Attempt& attempt) {
-  return attempt.atomic && has_prefix_rule(attempt) && any_command(attempt, &lists_keys) &&
-         any_command(attempt, &names_database);
+// A listing reads the keyspaces behind the rules, and so may a foreign key or a pattern of SORT. A transaction across
+// keyspaces knows only database 0.
+bool reads_rule_beside_database(const Attempt& attempt) {
+  const bool reads_rule = (has_prefix_rule(attempt) && any_command(attempt, &lists_keys)) ||
+                          (attempt.stage.stranger_has_rule() && has_foreign_key(attempt));
+  return attempt.atomic && reads_rule && any_command(attempt, &names_database);
 }
 // Only the keyspace `default` has a slot map, and the shard channels lie there.
 bool is_redirected(const Attempt& attempt) {
@@ -142,7 +144,7 @@ struct Refusal {
 };
 constexpr auto kRefusals = std::to_array<Refusal>({
     {"CROSSSLOT ", &has_keys_apart},
-    {"CROSSSLOT ", &lists_rule_beside_database},
+    {"CROSSSLOT ", &reads_rule_beside_database},
     {"the series of a rule need one slot", &has_series_apart},
     {"a key of another keyspace", &has_keys_apart},
     {"database 0 cannot be swapped", &keeps_database},
@@ -157,7 +159,7 @@ constexpr auto kRefusals = std::to_array<Refusal>({
     {"FLUSHDB cannot be part of a transaction while a prefix rule", &flushes_rule_atomically},
     {"DB index is out of range", &lacks_databases},
     {"cannot reach another keyspace", &lacks_databases},
-    {"cannot reach another keyspace", &lists_rule_beside_database},
+    {"cannot reach another keyspace", &reads_rule_beside_database},
     {"MOVED ", &is_redirected},
     {"Script killed by user", &is_killed},
     {"NOSCRIPT ", &names_lost_script},
