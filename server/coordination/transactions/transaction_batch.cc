@@ -1,10 +1,22 @@
 #include "server/coordination/transactions/transaction_batch.h"
 
 #include <algorithm>
+#include <array>
 
 #include "server/commands/transaction.h"
 
 namespace cairn::server {
+
+size_t count_members(const std::vector<TransactionBatch>& batches) {
+  size_t count = 0;
+  for (const TransactionBatch& batch : batches) count += batch.members.size();
+  return count;
+}
+
+bool ignores_string_values(const CommandSpec& spec) {
+  static constexpr std::array<std::string_view, 6> kNames{"DEL", "UNLINK", "EXISTS", "TOUCH", "MSET", "MSETNX"};
+  return &spec == &kWatchCommand || std::ranges::contains(kNames, spec.name);
+}
 
 std::string_view watch_marks_of(const OwnedCommand& command, std::vector<std::string_view>& argv) {
   return is_exec(*command.spec()) ? command.call(argv).argv[1] : "";

@@ -58,6 +58,8 @@ struct TransactionBatch {
   std::optional<BatchOrigin> origin = {};  // Set on the node to which the batch was forwarded.
   // The members are ordinary commands of a pipeline, which would also work one by one (see PipelineOrder).
   bool is_run = false;
+  // It is one MSET or DEL with many keys that uses every range of its keyspace, and has not been held up by others.
+  bool is_wide = false;
 
   const OwnedCommand& first() const { return members.front().command; }
   KeyspaceId keyspace() const { return first().place().keyspace; }
@@ -85,6 +87,9 @@ struct BatchResult {
   std::vector<std::string> script_calls = {};  // The command statistics of its scripts.
 };
 
+size_t count_members(const std::vector<TransactionBatch>& batches);
+// Whether the command never reads a string's value, so that values need not be fetched.
+bool ignores_string_values(const CommandSpec& spec);
 // Returns the encoded WATCH marks of an EXEC, and nothing for other commands.
 std::string_view watch_marks_of(const OwnedCommand& command, std::vector<std::string_view>& argv);
 

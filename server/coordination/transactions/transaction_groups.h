@@ -55,6 +55,8 @@ class TransactionGroups : DataPlanePart {
   using End = TransactionAttempt::End;
   using Batches = std::vector<TransactionBatch>;
   using Nodes = std::vector<NodeId>;
+  // Followers leave a group that has made no progress for this long. After that, the leaders' lock queues order them.
+  static constexpr Duration kFollowsFor = 100 * kMillisecond;
   // A hot key stays locked for two rounds of replication. The batches that want it meanwhile wait in `followers`, and
   // then form the next group.
   struct Group {
@@ -68,7 +70,7 @@ class TransactionGroups : DataPlanePart {
     FurtherKeys further_keys = {};       // The keys that earlier attempts have found while they evaluated.
     bool in_order = false, writes = false;
     // Set in a mixed group, whose batches need not have a key in common. So none may wait for another one's locks, and
-    // all their ranges have replicas on exactly these nodes. Of a run, only one range need have those.
+    // all their ranges have replicas on exactly these nodes. Of a run only one range does, and wide writes list none.
     std::optional<Nodes> mixed_on = {};
     std::optional<RangeId> anchor = {};  // Set in a mixed group of runs. It has its replicas on `mixed_on`.
     uint32_t attempts = 0, collisions = 0;
@@ -80,7 +82,9 @@ class TransactionGroups : DataPlanePart {
     std::shared_ptr<bool> killed = {};  // See TransactionAttempt::Plan::killed.
   };
 
+  // transaction_groups_forming.cc
   bool can_join_other_connections(const TransactionBatch& batch) const;
+  bool is_wide_write(const TransactionBatch& batch) const;
   Group* find_group_with_key_of(TransactionBatch& batch);
   Group* join_or_add_group(TransactionBatch batch);  // Returns a new group, which the caller starts, or null.
   std::optional<Nodes> nodes_for_mixing(const TransactionBatch& batch) const;
@@ -93,6 +97,8 @@ class TransactionGroups : DataPlanePart {
   Group& add_group();
   void claim_keys(Group& group, const TransactionBatch& batch);
   void start_followers(Group& group);
+
+  // transaction_groups.cc
   void start_attempt_later(const Group& group, Duration delay);
   void start_attempt(uint64_t number);
   void begin_attempt_of(Group& group);
@@ -117,8 +123,9 @@ class TransactionGroups : DataPlanePart {
   // For each hash_of_key(), the number of the group that has locked the key or is about to.
   boost::unordered_flat_map<uint64_t, uint64_t> claims_;
   HotKeys hot_keys_;
-  uint64_t mixed_group_ = 0;  // The number of the mixed group that has not started yet, or 0.
-  uint64_t last_number_ = 0;  // Groups and their attempts draw their numbers from this counter.
+  uint64_t mixed_group_ = 0;   // The number of the mixed group that has not started yet, or 0.
+  Instant crowded_until_ = 0;  // Until then, wide writes expect others and mix.
+  uint64_t last_number_ = 0;   // Groups and their attempts draw their numbers from this counter.
   // The ScriptCall::program_identity_hash() of each script whose last run has listed many ranges. Such a script locks
   // all ranges from its first attempt on.
   std::unordered_set<uint64_t> listing_scripts_;

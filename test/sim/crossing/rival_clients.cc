@@ -3,6 +3,8 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <ranges>
+#include <set>
 
 #include "server/cluster/state/data_plane_metrics.h"
 
@@ -83,6 +85,34 @@ void sort_beside_writers(Stage& stage) {
   for (const Words& write : writes) receive_without_error(*writer, write, kExceedsEntry);
   prices.push_back(list);
   for (const std::string& key : prices) writer->require({"DEL", key});
+}
+
+// Several clients write one edition each to the same keys in all ranges, so that their MSETs share commits.
+void write_to_all_ranges_at_once(Stage& stage) {
+  constexpr int kKeys = 40, kWriters = 4, kRounds = 2;
+  if (!stage.any_slots()) return;
+  Words read{"MGET"};
+  for (int i = 0; i < kKeys; ++i) read.push_back(stage.key_with_tag(static_cast<uint64_t>(i), "wide"));
+  const auto reader = stage.connect(stage.number());
+  std::vector<std::unique_ptr<Connection>> writers;
+  while (writers.size() < kWriters) writers.push_back(stage.connect(stage.number()));
+  for (int round = 0; round < kRounds; ++round) {
+    std::vector<Words> writes;
+    std::set<std::string> editions;
+    for (const auto& writer : writers) {
+      Words& mset = writes.emplace_back(Words{"MSET"});
+      const std::string& edition = *editions.insert(fmt::format("{}.{}", round, writes.size())).first;
+      for (const std::string& key : read | std::views::drop(1)) mset.insert(mset.end(), {key, edition});
+      writer->send({mset});
+    }
+    for (const auto& [writer, write] : std::views::zip(writers, writes)) {
+      receive_without_error(*writer, write);
+      const Reply got = reader->require(read);
+      if (std::ranges::count(got.items, got.items.at(0)) != kKeys || !editions.contains(got.items.at(0).text))
+        throw Violation(fmt::format("after {} the keys hold {}", to_text(write), to_text(got)));
+    }
+  }
+  for (const std::string& key : read | std::views::drop(1)) reader->require({"DEL", key});
 }
 
 // Each command has a connection of its own. Meanwhile a rival counts up `shared` if that is not empty, and otherwise
@@ -182,6 +212,7 @@ void meet_rival_clients(Stage& stage) {
   stage.avoid(nullptr);
   stage.arrange_ranges();
   sort_beside_writers(stage);
+  write_to_all_ranges_at_once(stage);
   set_time_of_scripts(stage, kRivalScriptTime);
   name_keys_by_the_time(stage);
   list_and_take_a_place(stage);

@@ -258,6 +258,47 @@ TEST_CASE_METHOD(GatheredLeaders,
   CHECK(replies(*sessions[12], 1)[0] == ":1\r\n");
 }
 
+// Sets 64 keys, which lie in all ranges, and one that may be shared.
+std::vector<std::string> wide_mset(size_t client, const std::string& last_key) {
+  std::vector<std::string> words{"MSET"};
+  for (int i = 0; i < 64; ++i) words.insert(words.end(), {std::to_string(client) + ":" + std::to_string(i), "1"});
+  words.insert(words.end(), {last_key, "1"});
+  return words;
+}
+
+TEST_CASE_METHOD(GatheredLeaders, "clients that keep writing to all ranges come to share one commit") {
+  const bool has_common_key = GENERATE(false, true);
+  move_leader(range_of("a"), origin);
+  std::vector<Session*> sessions(6);
+  for (Session*& session : sessions) session = &client(coordinator);
+  h.frame_delay = kMillisecond;
+  const auto commits_of_round = [&] {
+    const uint64_t before = metrics(coordinator).groups.get();
+    for (size_t i = 0; i < sessions.size(); ++i)
+      send(*sessions[i], {wide_mset(i, has_common_key ? "common" : std::to_string(i))});
+    for (Session* session : sessions) CHECK(replies(*session, 1)[0] == "+OK\r\n");
+    h.run_for(10 * kMillisecond);
+    return metrics(coordinator).groups.get() - before;
+  };
+  CHECK(commits_of_round() == 2);  // The first write has the node to itself, and does not wait.
+  CHECK(commits_of_round() == 1);
+  h.run_for(kSecond);
+  CHECK(commits_of_round() == 2);
+  CHECK(last_reply(*sessions[0], {{"DBSIZE"}}) == (has_common_key ? ":385\r\n" : ":390\r\n"));
+}
+
+TEST_CASE_METHOD(GatheredLeaders, "a write to all ranges does not wait for the locked key of another one") {
+  std::vector<Session*> sessions(6);
+  for (Session*& session : sessions) session = &client(coordinator);
+  lock("3");
+  h.frame_delay = kMillisecond;
+  for (size_t i = 0; i < sessions.size(); ++i) send(*sessions[i], {wide_mset(i, std::to_string(i))});
+  for (size_t i = 0; i < sessions.size(); ++i)
+    CHECK(replies(*sessions[i], 1, 50 * kMillisecond)[0] == (i == 3 ? "" : "+OK\r\n"));
+  release("3");
+  CHECK(replies(*sessions[3], 1)[0] == "+OK\r\n");
+}
+
 TEST_CASE("MSETs share no commit with those whose ranges may lose their quorum separately") {
   GatheredLeaders c(6, 2);
   // Returns a hash tag in each range that the coordinator shares with that node.
