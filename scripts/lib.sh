@@ -12,7 +12,7 @@ source "$ROOT/scripts/build_progress.sh"
 # A|B stands for the first of these that apt offers: the default Boost of Debian 12 is too old.
 # So are its GCC and CMake: the machine has to have GCC 16 and CMake 4.4.
 BUILD_PACKAGES=(
-  libc6-dev ninja-build mold ccache
+  libc6-dev binutils ninja-build mold ccache
   'libboost1.81-dev|libboost-dev' 'libboost-json1.81-dev|libboost-json-dev' libspdlog-dev libfmt-dev libyaml-cpp-dev nlohmann-json3-dev
   liblz4-dev libzstd-dev libxxhash-dev libssl-dev libcli11-dev libjemalloc-dev liburing-dev liblua5.1-0-dev
   libsnappy-dev libprotozero-dev libre2-dev zlib1g-dev libcurl4-openssl-dev libutf8proc-dev

@@ -281,8 +281,11 @@ cairn_process_test(old_data CI 15 ONLY migration)
 cairn_process_test(old_data USUAL 25)
 cairn_process_test(platforms DEEP 1 ONLY readme KIND platform ALONE)  # It builds everything again, so all other tests go first.
 set_tests_properties(run_platforms.readme PROPERTIES TIMEOUT 10800)
-cairn_add_build(build_arm64 arm64_built ${CMAKE_SOURCE_DIR}/scripts/build arm64 cairnd)
-set_tests_properties(build_arm64 PROPERTIES COST 1)
+find_program(CAIRN_ARM64_COMPILER aarch64-linux-gnu-g++)
+if(CAIRN_ARM64_COMPILER)  # Without the build, the tests of ARM64 report that they were skipped.
+  cairn_add_build(build_arm64 arm64_built ${CMAKE_SOURCE_DIR}/scripts/build arm64 cairnd)
+  set_tests_properties(build_arm64 PROPERTIES COST 1)
+endif()
 cairn_process_test(platforms DEEP 100 KIND platform AFTER arm64_built)
 cairn_process_test(range_commands USUAL 5)
 cairn_process_test(service DEEP 100 KIND package)

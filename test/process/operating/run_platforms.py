@@ -7,6 +7,7 @@ import json
 import os
 import random
 import re
+import shutil
 import struct
 import subprocess
 import time
@@ -43,16 +44,27 @@ def configure(workspace):
     expect(re.search(r"apt-get install libfmt-dev .* libzstd-dev", refused.stderr), "without libraries: %s" % refused.stderr)
 
 
+def install_compiler(system):
+    """Installs GCC and CMake as docs/operating/installing.md does, and returns the environment that names them."""
+    for name, package in (("gcc", "gxx=16"), ("cmake", "cmake=4.4")):
+        must(["micromamba", "create", "-y", "-p", system.root + "/root/" + name, "--relocate-prefix", "/root/" + name, "--always-copy",
+              "-c", "conda-forge", package])
+    return {**ENVIRONMENT, "HOME": "/root", "PATH": "/root/cmake/bin:" + ENVIRONMENT["PATH"], "CXX": "/root/gcc/bin/g++ --sysroot=/"}
+
+
 def readme_on_debian_13(workspace):
     """On a bare Debian 13, a fresh clone runs a demo and passes scripts/test."""
     need_root("a bare system")
+    if not shutil.which("micromamba"):
+        raise Skipped("it needs micromamba, because Debian 13 has no GCC 16")
     system = System(workspace.sub("system"), "trixie")
+    environment = install_compiler(system)
     system.apt("install", "git")
     must(["git", "clone", "--quiet", "--bare", "file://" + ROOT, system.root + "/srv/cairn.git"])
     system.must("git", "clone", "--quiet", "file:///srv/cairn.git", "/root/cairn")
 
     def start(command):
-        return subprocess.Popen([*system.prefix(), "sh", "-c", "cd /root/cairn && exec " + command], env={**ENVIRONMENT, "HOME": "/root"},
+        return subprocess.Popen([*system.prefix(), "sh", "-c", "cd /root/cairn && exec " + command], env=environment,
                                 stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
     port, lines, began = free_base(3), [], time.monotonic()
     with start("scripts/run --port %d" % port) as demo:
