@@ -48,14 +48,16 @@ Barrier::Rewrite of_elements(Take take) {
   };
 }
 
+// A key has one entry however it is watched, so that its first mark counts.
 std::string take_marks(Transaction& transaction, std::span<const std::string> keys, KeyPlace place,
-                       std::string_view marks) {
+                       const Selection& selected, std::string_view marks) {
   for (const std::string& key : keys) {
     ReplyHead head;
     if (read_reply_head(marks, head) != ReplyState::kComplete) return {};
-    transaction.watch(key, place.database, head.text);
+    transaction.watch(key, selected.database, head.text);
     marks.remove_prefix(head.bytes);
   }
+  if (selected.number != 0) transaction.note_watch_in_other_database();
   transaction.use_place(place, keys.front());
   return "+OK\r\n";
 }
@@ -297,7 +299,7 @@ void TransactionCommands::watch(const CommandSpec& spec, Argv argv) {
   std::vector<std::string_view> words(argv.begin(), argv.end());
   words[0] = kWatchCommand.name;
   auto take = [this, keys = std::vector<std::string>(argv.begin() + 1, argv.end()), place](std::string_view marks) {
-    return take_marks(client_.transaction, keys, *place, marks);
+    return take_marks(client_.transaction, keys, *place, client_.selected, marks);
   };
   sender_.send_rewritten(kWatchCommand, words, asked, {{&spec, nullptr, argv}}, of_elements(std::move(take)));
 }
@@ -324,16 +326,14 @@ void TransactionCommands::exec(const CommandSpec& spec, const Invocation* once) 
   } else if (std::ranges::any_of(queued, on_any_key) && !sender_.set_barrier_or_hold(*sent.spec, sent.argv)) {
     return;
   }
-  // A transaction across keyspaces knows only database 0, and would take every other watched key for changed.
-  const auto is_in_other_database = [](const auto& watched) {
-    return watched.first.second != 0 && watched.first.second != kAcrossKeyspaces.database;
-  };
-  const bool watches_other_database = std::ranges::any_of(client_.transaction.watched(), is_in_other_database);
-  const bool follows_rules =
-      !watches_other_database && lets_scripts_follow_rules(sender_.places(), client_, sink_, place.keyspace);
+  const bool follows_rules = lets_scripts_follow_rules(sender_.places(), client_, sink_, place.keyspace);
   const Transaction transaction = std::exchange(client_.transaction, {});
   if (transaction.failed()) return sender_.answer_error("EXECABORT Transaction discarded because of previous errors.");
-  if (watches_other_database && transaction.place() == kAcrossKeyspaces)
+  // A coordinator knows only database 0. A command without keys has not been compared with the watched ones.
+  const auto needs_other_database = [](const QueuedCommand& one) {
+    return one.in_range() && one.selected.database != 0;
+  };
+  if (place.slot == kAcrossRanges && std::ranges::any_of(transaction.commands(), needs_other_database))
     return sender_.answer_error(kKeysOfOtherKeyspace);
   std::string watched;
   for (const auto& [key, mark] : transaction.watched()) {

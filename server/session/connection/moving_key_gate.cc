@@ -111,6 +111,7 @@ void MovingKeyGate::watch_again(const Transaction& before) {
   const std::optional<KeyPlace> place = before.place();
   if (before.watched().empty() || !place) return;
   Transaction& transaction = client_.transaction;
+  if (before.watches_other_database()) transaction.note_watch_in_other_database();
   for (const auto& [key, database] : before.watched() | std::views::keys) {
     const KeyspaceId keyspace = choices_.keyspace_of({0, choices_.successor_of(place->keyspace), database}, key);
     if (keyspace == place->keyspace || *place == kAcrossKeyspaces) continue;

@@ -49,8 +49,10 @@ class Transaction {
     selected_ = selection;
     uses_other_databases_ = uses_other_databases_ || selection.number != 0;
   }
-  // Whether one of its commands selects another database than 0, or flushes or swaps databases.
-  bool uses_other_databases() const { return uses_other_databases_; }
+  // Whether it watches a key of another database than 0, or one of its commands selects one, or flushes or swaps them.
+  bool uses_other_databases() const { return uses_other_databases_ || watches_other_database_; }
+  bool watches_other_database() const { return watches_other_database_; }
+  void note_watch_in_other_database() { watches_other_database_ = true; }
 
   // Takes what it has collected and `more_bytes` from the budget, until it ends. False: the budget has no room.
   bool reserve(MemoryBudget& budget, size_t more_bytes) {
@@ -72,6 +74,7 @@ class Transaction {
   void unwatch() {
     for (const auto& [key, mark] : watched_) bytes_ -= key.first.size() + mark.size();
     watched_.clear();
+    watches_other_database_ = false;
     if (open_) return;
     place_.reset();
     memory_.reset();
@@ -96,7 +99,7 @@ class Transaction {
  private:
   bool open_ = false;
   bool failed_ = false;
-  bool uses_other_databases_ = false;
+  bool uses_other_databases_ = false, watches_other_database_ = false;
   size_t bytes_ = 0;
   std::optional<KeyPlace> place_;
   std::vector<QueuedCommand> commands_;

@@ -247,10 +247,29 @@ TEST_CASE_METHOD(Databases, "EXEC does not take a key that was watched in anothe
 }
 
 TEST_CASE_METHOD(Databases, "a transaction behind a prefix rule is refused if it watches another database") {
+  create_keyspace({.strategy = {}, .number = 16, .rules = {{.prefix = "log:"}}});
+  const auto [number, key] = GENERATE(table<std::string, std::string>({{"1", "log:a"}, {"16", "k"}}));
+  REQUIRE(last_reply(one, {{"SELECT", number}, {"WATCH", "k"}, {"SELECT", "0"}, {"MULTI"}}) == "+OK\r\n");
+  CHECK_THAT(ask(one, {"SET", key, "v"}), Catch::StartsWith("-CROSSSLOT"));
+  CHECK_THAT(ask(one, {"EXEC"}), Catch::StartsWith("-EXECABORT"));
+  REQUIRE(last_reply(one, {{"SELECT", number}, {"WATCH", "k"}, {"SELECT", "0"}, {"UNWATCH"}}) == "+OK\r\n");
+  CHECK(last_reply(one, {{"WATCH", "k", "log:a"}, {"MULTI"}, {"SET", "log:a", "v"}, {"EXEC"}}) == "*1\r\n+OK\r\n");
+}
+
+TEST_CASE_METHOD(Databases, "a key keeps its first WATCH, even if that has named keys of two keyspaces") {
   create_keyspace({.strategy = {}, .rules = {{.prefix = "log:"}}});
-  CHECK_THAT(last_reply(one, {{"WATCH", "k"}, {"SELECT", "0"}, {"MULTI"}, {"SET", "log:a", "v"}, {"EXEC"}}),
+  const std::string key = GENERATE("k", "log:a");
+  REQUIRE(ask(zero, {"WATCH", "k", "log:a"}) == "+OK\r\n");
+  REQUIRE(last_reply(one, {{"SELECT", "0"}, {"INCR", key}}) == ":1\r\n");
+  CHECK(last_reply(zero, {{"WATCH", key}, {"MULTI"}, {"SET", "result", "v"}, {"EXEC"}}) == "*-1\r\n");
+}
+
+TEST_CASE_METHOD(Databases, "a WATCH across keyspaces does not take the commands of another database to database 0") {
+  create_keyspace({.strategy = {}, .rules = {{.prefix = "log:"}}});
+  const Words command = GENERATE(Words{"EVAL", "return redis.call('SET', 'k', 'v')", "0"}, Words{"KEYS", "*"});
+  CHECK_THAT(last_reply(zero, {{"WATCH", "k", "log:a"}, {"SELECT", "1"}, {"MULTI"}, command, {"EXEC"}}),
              Catch::StartsWith("-CROSSSLOT"));
-  CHECK(last_reply(zero, {{"WATCH", "k", "log:a"}, {"MULTI"}, {"SET", "log:a", "v"}, {"EXEC"}}) == "*1\r\n+OK\r\n");
+  CHECK(last_reply(zero, {{"SELECT", "0"}, {"EXISTS", "k"}}) == ":0\r\n");
 }
 
 TEST_CASE_METHOD(Databases, "a transaction that lists an eventually consistent keyspace changes nothing") {
