@@ -60,6 +60,7 @@ struct TransactionBatch {
   bool is_run = false;
   // It is one MSET or DEL with many keys that uses every range of its keyspace, and has not been held up by others.
   bool is_wide = false;
+  uint32_t groups_met = 0;  // How often it has found one of its keys claimed by a group.
 
   const OwnedCommand& first() const { return members.front().command; }
   KeyspaceId keyspace() const { return first().place().keyspace; }

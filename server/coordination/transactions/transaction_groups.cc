@@ -25,6 +25,8 @@
 namespace cairn::server {
 namespace {
 
+// Followers leave a group that has made no progress for this long. After that, the leaders' lock queues order them.
+constexpr Duration kFollowsFor = 100 * kMillisecond;
 // Later attempts count as no progress, because a group that keeps losing its locks would hold its followers for ever.
 constexpr uint32_t kAttemptsWithProgress = 2;
 constexpr uint32_t kCollisionsMax = 8;  // After this many lock conflicts, a group locks whole ranges.
@@ -303,12 +305,15 @@ void TransactionGroups::finish_or_retry(uint64_t number, End outcome) {
     outcome = End::kAgain;
   const bool again =
       outcome == End::kAgain || outcome == End::kCollision || outcome == End::kLists || outcome == End::kWrites;
-  start_mixed_group();
+  if (outcome != End::kDone) start_mixed_group();
   if (again && running.mixed_on && running.batches.size() > 1) return dissolve(number);
   if (again && loop_.now() < running.began + kAttemptsFor) return schedule_retry(running, outcome);
   if (outcome == End::kTooLarge && running.batches.size() > 1) return retry_with_first_half(running);
   Group group = std::move(groups_.extract(number).mapped());
+  // The followers may still join the mixed group that has waited for this end.
+  const uint64_t waiting_group = mixed_group_;
   start_followers(group);
+  if (mixed_group_ == waiting_group) start_mixed_group();
   if (outcome == End::kDone) return finish(group);
   for (TransactionBatch& batch : group.batches) {
     const size_t members = batch.members.size();

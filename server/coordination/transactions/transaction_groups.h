@@ -55,8 +55,6 @@ class TransactionGroups : DataPlanePart {
   using End = TransactionAttempt::End;
   using Batches = std::vector<TransactionBatch>;
   using Nodes = std::vector<NodeId>;
-  // Followers leave a group that has made no progress for this long. After that, the leaders' lock queues order them.
-  static constexpr Duration kFollowsFor = 100 * kMillisecond;
   // A hot key stays locked for two rounds of replication. The batches that want it meanwhile wait in `followers`, and
   // then form the next group.
   struct Group {
@@ -66,7 +64,7 @@ class TransactionGroups : DataPlanePart {
     // The group takes further batches only up to this many transactions. It falls after a group has overrun its time on
     // the event loop, and rises with each group that follows.
     size_t members_max = kGroupMax;
-    std::vector<uint64_t> claimed = {};  // Its entries in claims_.
+    std::vector<uint64_t> claimed = {};  // The keys that it has put into claims_. Another group may have taken some.
     FurtherKeys further_keys = {};       // The keys that earlier attempts have found while they evaluated.
     bool in_order = false, writes = false;
     // Set in a mixed group, whose batches need not have a key in common. So none may wait for another one's locks, and
@@ -85,8 +83,10 @@ class TransactionGroups : DataPlanePart {
   // transaction_groups_forming.cc
   bool can_join_other_connections(const TransactionBatch& batch) const;
   bool is_wide_write(const TransactionBatch& batch) const;
+  bool has_wide_group() const;
   Group* find_group_with_key_of(TransactionBatch& batch);
   Group* join_or_add_group(TransactionBatch batch);  // Returns a new group, which the caller starts, or null.
+  Group& add_group_with_precedence(TransactionBatch batch);
   std::optional<Nodes> nodes_for_mixing(const TransactionBatch& batch) const;
   const sharding::RangeDescriptor* find_range_of(const TransactionBatch& batch,
                                                  const std::optional<Nodes>& nodes) const;
@@ -96,6 +96,7 @@ class TransactionGroups : DataPlanePart {
   void dissolve(uint64_t number);
   Group& add_group();
   void claim_keys(Group& group, const TransactionBatch& batch);
+  void release_claims(Group& group);
   void start_followers(Group& group);
 
   // transaction_groups.cc

@@ -14,12 +14,15 @@ namespace cairn::server {
 namespace {
 
 constexpr size_t kClaimsMax = 128;  // The most keys that one transaction claims for its group.
+// The followers of a mixed group claim no keys, so under load another such group may always be ahead of them. A batch
+// that has met this many groups gets precedence.
+constexpr uint32_t kGroupsMetMax = 6;
 // On a busy node, small MSETs and DELs collect in a mixed group. It starts when another group ends, when it is full, or
 // after kMixedWaitMax.
 constexpr size_t kMixedMembersMax = 32;
 constexpr Duration kMixedWaitMax = 2 * kMillisecond;
 // A wide write costs two log entries in every range, which is more than its keys cost. The clients of one commit send
-// their next writes at about the same time. So for a while after such a write has met another group, the first one
+// their next writes at about the same time. So for a while after such a write has met another one, the first
 // waits briefly for the others.
 constexpr Duration kCrowdedFor = 100 * kMillisecond, kWaitForOtherWideWrites = 200 * kMicrosecond;
 
@@ -47,9 +50,14 @@ bool TransactionGroups::is_wide_write(const TransactionBatch& batch) const {
   return stays_in_keyspace && all > 1 && used.size() == all;
 }
 
+bool TransactionGroups::has_wide_group() const {
+  const auto is_wide = [](const Group& group) { return !group.batches.empty() && group.batches.front().is_wide; };
+  return std::ranges::any_of(groups_ | std::views::values, is_wide);
+}
+
 void TransactionGroups::run(TransactionBatch batch) {
   batch.is_wide = batch.held_up == kNever && can_join_other_connections(batch) && is_wide_write(batch);
-  if (batch.is_wide && !groups_.empty()) crowded_until_ = loop_.now() + kCrowdedFor;
+  if (batch.is_wide && has_wide_group()) crowded_until_ = loop_.now() + kCrowdedFor;
   if (const Group* fresh = join_or_add_group(std::move(batch))) start_attempt(fresh->number);
 }
 
@@ -62,6 +70,10 @@ TransactionGroups::Group* TransactionGroups::join_or_add_group(TransactionBatch 
     if (joins) claim_keys(group, batch);
     group.batches.push_back(std::move(batch));
     return &group;
+  }
+  if (++batch.groups_met > kGroupsMetMax) {
+    batch.is_wide = false;
+    if (ahead->mixed_on) return &add_group_with_precedence(std::move(batch));
   }
   // Long pipelines and wide writes overlap by chance, which must not keep them from mixing.
   if (batch.is_wide || (batch.is_run && ahead->mixed_on)) {
@@ -77,6 +89,17 @@ TransactionGroups::Group* TransactionGroups::join_or_add_group(TransactionBatch 
   if (gathers || (batch.has_many_keys() && !ahead->mixed_on)) claim_keys(*ahead, batch);
   (gathers ? ahead->batches : ahead->followers).push_back(std::move(batch));
   return nullptr;
+}
+
+// The group waits in the leaders' lock queues. It takes over the claims on its keys, so that later batches follow it.
+TransactionGroups::Group& TransactionGroups::add_group_with_precedence(TransactionBatch batch) {
+  Group& group = add_group();
+  group.in_order = true;
+  batch.held_up = std::min(batch.held_up, loop_.now());
+  batch.for_each_named_key([&](std::string_view key) { claims_.erase(hash_of_key(batch.keyspace(), key)); });
+  claim_keys(group, batch);
+  group.batches.push_back(std::move(batch));
+  return group;
 }
 
 TransactionGroups::Group* TransactionGroups::find_group_with_key_of(TransactionBatch& batch) {
@@ -148,7 +171,7 @@ bool TransactionGroups::try_to_mix(TransactionBatch& batch) {
     const sharding::RangeDescriptor* anchor = batch.is_run ? find_range_of(batch, std::nullopt) : nullptr;
     std::optional<Nodes> nodes = anchor != nullptr ? sharding::nodes_of(anchor->members) : nodes_for_mixing(batch);
     if (!nodes) return false;
-    const Duration wait = batch.is_wide && groups_.empty() ? kWaitForOtherWideWrites : kMixedWaitMax;
+    const Duration wait = batch.is_wide && !has_wide_group() ? kWaitForOtherWideWrites : kMixedWaitMax;
     Group& fresh = add_group();
     if (anchor != nullptr) fresh.anchor = anchor->id;
     fresh.mixed_on = std::move(nodes);
@@ -176,7 +199,7 @@ void TransactionGroups::start_mixed_group() {
 void TransactionGroups::dissolve(uint64_t number) {
   counters_.transactions.retries.add_owned();
   Group group = std::move(groups_.extract(number).mapped());
-  for (const uint64_t key : group.claimed) claims_.erase(key);
+  release_claims(group);
   for (Batches* batches : {&group.batches, &group.followers}) {
     for (TransactionBatch& batch : *batches) {
       batch.held_up = std::min(batch.held_up, loop_.now());
@@ -200,14 +223,19 @@ void TransactionGroups::claim_keys(Group& group, const TransactionBatch& batch) 
   });
 }
 
+void TransactionGroups::release_claims(Group& group) {
+  for (const uint64_t key : std::exchange(group.claimed, {})) {
+    if (const auto claim = claims_.find(key); claim != claims_.end() && claim->second == group.number)
+      claims_.erase(claim);
+  }
+}
+
 void TransactionGroups::start_followers(Group& group) {
-  for (const uint64_t key : std::exchange(group.claimed, {})) claims_.erase(key);
+  release_claims(group);
   if (group.followers.empty()) return;
   // These followers have waited for different keys, so they must not become one group.
   if (group.mixed_on || std::ranges::all_of(group.followers, &TransactionBatch::is_wide)) {
     for (TransactionBatch& batch : std::exchange(group.followers, {})) {
-      // A wide write could otherwise follow the groups of two hot keys in turn, and never run.
-      batch.is_wide = batch.is_wide && loop_.now() < batch.began + kFollowsFor;
       if (!batch.is_run && !batch.is_wide) batch.held_up = std::min(batch.held_up, loop_.now());
       if (const Group* fresh = join_or_add_group(std::move(batch))) start_attempt_later(*fresh, 0);
     }

@@ -299,6 +299,28 @@ TEST_CASE_METHOD(GatheredLeaders, "a write to all ranges does not wait for the l
   CHECK(replies(*sessions[3], 1)[0] == "+OK\r\n");
 }
 
+TEST_CASE_METHOD(GatheredLeaders, "a transaction gets its turn although one write to all ranges is always under way") {
+  // There are more writers than one commit takes, and the transaction needs a key of each.
+  std::vector<Session*> writers(80);
+  Words victim_write{GENERATE("MSET", "MSETNX")};
+  h.frame_delay = kMillisecond;
+  for (size_t i = 0; i < writers.size(); ++i) {
+    send(*(writers[i] = &client(coordinator)), {wide_mset(i, std::to_string(i))});
+    victim_write.insert(victim_write.end(), {std::to_string(i), "2"});
+  }
+  Session& victim = client(coordinator);
+  std::string reply;
+  for (int step = 0; step < 400 && reply.empty(); ++step) {
+    if (step == 20) send(victim, {victim_write});
+    h.run_for(kMillisecond / 2);
+    for (size_t i = 0; i < writers.size(); ++i) {
+      if (!take(*writers[i]).empty()) send(*writers[i], {wide_mset(i, std::to_string(i))});
+    }
+    reply = take(victim);
+  }
+  CHECK(reply == (victim_write[0] == "MSET" ? "+OK\r\n" : ":0\r\n"));
+}
+
 TEST_CASE("MSETs share no commit with those whose ranges may lose their quorum separately") {
   GatheredLeaders c(6, 2);
   // Returns a hash tag in each range that the coordinator shares with that node.
