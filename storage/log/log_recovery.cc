@@ -5,6 +5,7 @@
 
 #include "base/plant.h"
 #include "storage/log/log_format.h"
+#include "storage/log/sector_stamps.h"
 
 namespace cairn::storage {
 namespace {
@@ -224,6 +225,14 @@ class Reader {
     return scan.batches.back().offset + align_up(scan.batches.back().header.length) + kLogAlign;
   }
 
+  // A power failure may undo the truncation of a segment, and leave zeros in its unused part.
+  static bool has_stamps_behind(std::string_view bytes, uint64_t end, uint64_t sequence) {
+    for (uint64_t at = end; at + kSectorBytes <= bytes.size(); at += kSectorBytes) {
+      if (state_of_sector(bytes.substr(at), sequence) == SectorState::kDamaged) return false;
+    }
+    return true;
+  }
+
   Result<void> replay(uint64_t sequence) {
     CAIRN_TRY(const std::string bytes, read_file(fs_, path(sequence)));
     const SegmentScan scan = scan_segment(bytes, sequence);
@@ -242,7 +251,8 @@ class Reader {
     if (scan.header || !scan.batches.empty()) readable_.push_back(sequence);
     if (!scan.batches.empty()) damaged_end_.clear();  // If an earlier damaged end has cost a batch, a gap shows that.
     if (scan.damaged_end) damaged_end_ = path(sequence) + " is damaged from offset " + std::to_string(scan.end);
-    const bool has_stamps = scan.stamped && !scan.damaged_end;  // If it were recycled, its damage would be found again.
+    // If a damaged segment were recycled, its damage would be found again.
+    const bool has_stamps = scan.stamped && !scan.damaged_end && has_stamps_behind(bytes, scan.end, sequence);
     if (scan.batches.empty()) {
       empty_.push_back({sequence, bytes.size(), 0, bytes.size(), has_stamps});
       return {};

@@ -248,6 +248,22 @@ TEST_CASE("damage that was found once is not found again in a recycled segment")
   CHECK_FALSE(w.recovery.uncertain);
 }
 
+// A power failure may undo the truncation of a segment, and leave zeros in its unused part.
+TEST_CASE("zeros in the unused part of a segment do not pass for damage after it is recycled") {
+  WatchedLog w;
+  for (int i = 0; i < 3; ++i) w.write("entry");
+  w.kill();
+  const auto [path, batch] = w.last_batch();
+  const uint64_t unused = batch.offset + 2 * kLogAlign;
+  w.overwrite(path, unused, std::string((64 << 10) - unused, '\0'));
+  REQUIRE(w.open());
+  REQUIRE_FALSE(w.recovery.uncertain);
+  w.write_until_a_segment_is_recycled();
+  for (int i = 0; i < 8; ++i) w.write("entry");
+  REQUIRE(w.open());
+  CHECK_FALSE(w.recovery.uncertain);
+}
+
 TEST_CASE("a write with any missing sector counts as torn and not as corrupt, whatever the file held before") {
   WatchedLog w;
   if (GENERATE(false, true)) w.write_until_a_segment_is_recycled();
