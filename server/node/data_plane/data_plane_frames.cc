@@ -115,9 +115,11 @@ void DataPlane::deliver_consensus_frame(const PeerIdentity& from, const SharedBy
   if (consensus->range == kSystemRange && node_.level() < kBuildLevel && replica->leads() && node_.reaches(from.node) &&
       from.incarnation > node_.peer(from.node).incarnation)
     return;
-  // An empty replica needs a snapshot. It cannot replay the log from the start, when the range may have had other
-  // slots.
-  if (append != nullptr && append->prev_index.value == 0 && replica->blank())
+  // A blank replica needs a snapshot. It cannot replay the log from the start, when the range may have had other slots.
+  // Nor can it continue from rows that have outlived its log, because it does not know the descriptor of that time.
+  // A damaged replica applies nothing until its snapshot comes, and its acknowledgements may be needed for a quorum.
+  if (append != nullptr && replica->blank() &&
+      append->prev_index <= (replica->core().damaged() ? LogIndex{} : replica->tablet().applied().index))
     return snapshots().ask(*replica, from.node);
   if (append != nullptr && !append->entries.empty() && consensus->range != kSystemRange &&
       !admission_.has_space_for_append(*replica, *append)) {
