@@ -11,7 +11,8 @@
 
 namespace cairn::server {
 namespace {
-constexpr Duration kFirstReportsAwaited = 2 * kSecond;  // A node that has just started reports its build this late.
+// A node that has just started collects its facts after 2 s, and sends them with its next report, up to 1 s later.
+constexpr Duration kFirstReportsAwaited = 4 * kSecond;
 constexpr Duration kLevelAwaited = 3 * kSecond;
 constexpr uint64_t kFinishOrderLifeMs = 30'000;  // It leaves room for clocks that differ.
 
