@@ -128,7 +128,7 @@ class CommandSink {
   virtual bool execute(const CommandSpec& spec, Argv argv, KeyPlace place, ReplySlot where, int proto,
                        RespWriter& reply) = 0;
   // Runs consecutive commands of one session and keyspace as one transaction, in which each has its own reply. The
-  // sink takes them out of `run`. If they cannot run together, they come back through Session::take_back_run().
+  // sink takes them out of `run`. If they cannot run together, they come back through Session::order().
   // Requires: runs_across_ranges().
   virtual void execute_run(std::vector<OwnedCommand>& /*run*/) {}
   virtual Lanes& lanes() {

@@ -183,7 +183,7 @@ void RangeRouter::hold_behind(const ReplyTarget& script, RangeId range) {
 bool RangeRouter::try_return_to_session(const OwnedCommand& command, bool has_moved) {
   const ReplyTarget& target = command.target();
   Session* session = target.kind == ReplyTarget::Kind::kSession ? hub_.find(target.id) : nullptr;
-  if (session == nullptr || !session->try_take_back(command, has_moved)) return false;
+  if (session == nullptr || !session->order().try_take_back(command, has_moved)) return false;
   loop_.run_later([this, id = target.id] { hub_.go_on_with_queued(id); });
   return true;
 }

@@ -92,15 +92,14 @@ class Session {
   // sink before it returns. A sequence that is unknown or was answered before is ignored. `at` is its time, or 0.
   void deliver(uint64_t sequence, std::string_view bytes, Instant at = 0);
 
-  // These take back commands that the sink has not run; see PipelineOrder. The caller then calls go_on_with_queued(),
-  // in a later iteration of the event loop.
-  bool try_take_back(const OwnedCommand& command, bool has_moved) {
-    return sender_.order().try_take_back(command, has_moved);
-  }
-  void take_back_run(std::vector<OwnedCommand> run, size_t commands_max) {
-    sender_.order().take_back_run(std::move(run), commands_max);
-  }
+  // Whoever hands back commands that the sink has not run calls go_on_with_queued() in a later iteration of the event
+  // loop.
+  PipelineOrder& order() { return sender_.order(); }
   void go_on_with_queued() { process(); }
+  // Starts no further command until those that are under way have been answered.
+  void await_replies() {
+    if (!replies_.empty()) sender_.await_replies();
+  }
   const PipelineFailure& pipeline_failure() const { return sender_.order().failure(); }
   // `has_unread` tells whether the socket may have input that was not read yet. It lives as long as the session.
   void watch_unread_input(const bool& has_unread) { sender_.order().watch_unread_input(has_unread); }

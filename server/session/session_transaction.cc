@@ -62,6 +62,20 @@ std::string take_marks(Transaction& transaction, std::span<const std::string> ke
   return "+OK\r\n";
 }
 
+// Whether a prefix rule has given a key to another keyspace since its command was queued for `place`.
+bool has_keys_elsewhere(const Transaction& transaction, KeyPlace place, const KeyspaceChoices& choices) {
+  if (!choices.has_moved_prefixes() || place == kAcrossKeyspaces) return false;
+  bool found = false;
+  std::vector<std::string_view> words;
+  for (const QueuedCommand& command : transaction.commands()) {
+    if (!read_words(command.words, words)) continue;
+    for_each_key(key_positions(*command.spec), words, [&](std::string_view key) {
+      found = found || choices.keyspace_of(command.selected, key) != place.keyspace;
+    });
+  }
+  return found;
+}
+
 // The answers of the connection go between the `replies` of the leader.
 std::string merge_exec(CommandSender& sender, std::span<const QueuedCommand> commands, std::string_view replies) {
   std::string out;
@@ -321,7 +335,10 @@ void TransactionCommands::exec(const CommandSpec& spec, const Invocation* once) 
            (is_script(command) && !place.needs_all_keys && !sender_.stays_in_slot(command, place, replies_.empty()));
   };
   const Invocation sent = once != nullptr ? *once : Invocation{&spec, nullptr, {}};
-  if (place.slot == kAcrossRanges) {
+  // The EXEC will be refused at `place`, and sent on. A later command on the same key would overtake it meanwhile.
+  if (has_keys_elsewhere(client_.transaction, place, sink_.hub().keyspaces)) {
+    if (!sender_.set_barrier_or_hold(*sent.spec, sent.argv)) return;
+  } else if (place.slot == kAcrossRanges) {
     if (!sender_.set_cross_range_barrier_or_hold(*sent.spec, sent.argv)) return;
   } else if (std::ranges::any_of(queued, on_any_key) && !sender_.set_barrier_or_hold(*sent.spec, sent.argv)) {
     return;

@@ -83,6 +83,8 @@ cairn_lives(zones_behind_narrow_link 30 DEEP FLAGS --mode zones --seeds 20271010
   --only "incident=narrow link")
 cairn_lives(script_behind_split 2 FLAGS --mode transactions --seeds 2801080005)
 cairn_lives(relay_beside_flapping_link 2 FLAGS --mode transactions --seeds 2801080350)
+cairn_lives(rows_without_log 2 FLAGS --mode moves --seeds 3109400419 --only across-keyspaces=yes)
+cairn_lives(order_behind_missed_switch 2 FLAGS --mode moves --seeds 3109400257 --only across-keyspaces=yes)
 cairn_lives(entries_behind_system_snapshot 2 DEEP FLAGS --mode moves --seeds 270104024)
 # Synchronous writes go on after a change of the metadata, although the leader of the system range is cut off from the standby.
 foreach(change prefix-rule deletion new-keyspace)

@@ -1,6 +1,7 @@
 #include "server/coordination/shared/system_row_store.h"
 
 #include <algorithm>
+#include <tuple>
 
 #include "base/assert.h"
 #include "base/checksum.h"
@@ -16,6 +17,7 @@
 #include "server/replica/replica.h"
 #include "server/resp/messages.h"
 #include "server/session/hub.h"
+#include "server/session/session.h"
 
 namespace cairn::server {
 namespace {
@@ -52,6 +54,12 @@ PrefixFences make_known_fences(const Directory& directory) {
                   [&](const std::string& prefix) { return std::ranges::contains(move->prefixes, prefix); });
   }
   return fences;
+}
+
+bool has_same_routes(const KeyspaceChoices& one, const KeyspaceChoices& other) {
+  const auto route = [](const KeyspaceChoices::Rule& rule) { return std::tie(rule.prefix, rule.from, rule.to); };
+  return one.switches == other.switches && one.former_prefixes == other.former_prefixes &&
+         std::ranges::equal(one.rules, other.rules, {}, route, route);
 }
 }  // namespace
 
@@ -115,6 +123,11 @@ void SystemRowStore::reload_settings_from_directory() {
   }
   choices.known_fences = std::make_shared<PrefixFences>(make_known_fences(node_.directory));
   pub_sub_.shared_audience()->set_database_zero(choices.database_zero);
+  // A command that is on its way to the old keyspace of its key will be refused there, and then sent to the new one.
+  // The next command on that key would go there directly, and overtake it.
+  if (!has_same_routes(hub_.keyspaces, choices)) {
+    for (const auto& [id, session] : hub_.sessions()) session->await_replies();
+  }
   if (!std::exchange(hub_.keyspaces, std::move(choices)).known) loop_.run_later([this] { hub_.resume_postponed(); });
   import_watch_.on_settings_reloaded();
   for (const std::function<void()>& follow : followers_) follow();

@@ -348,7 +348,7 @@ void TransactionCoordinator::return_run(TransactionBatch batch, size_t commands_
   std::vector<OwnedCommand> run;
   run.reserve(batch.members.size());
   for (PendingTransaction& member : batch.members) run.push_back(std::move(member.command));
-  client->take_back_run(std::move(run), commands_max);
+  client->order().take_back_run(std::move(run), commands_max);
   loop_.run_later([this, session] { hub_.go_on_with_queued(session); });
 }
 

@@ -263,6 +263,33 @@ TEST_CASE("a prefix moves back with its keys, and a node that misses that loses 
   CHECK_THAT(cluster.ask(session, {"SORT", "names", "BY", "nosort", "GET", "*"}), Catch::Contains("another keyspace;"));
 }
 
+TEST_CASE("the commands of a connection on one key keep their order while its node learns of a switch") {
+  RuledCluster cluster;
+  test::HarnessNode& stale = *cluster.nodes[2];
+  Session& late = cluster.client(stale);
+  REQUIRE(cluster.ask(late, {"READONLY"}) == "+OK\r\n");
+  cluster.cut_off(stale);
+  cluster.h.run_for(5 * kSecond);
+  cluster.begin_job(Request::Kind::kBeginKeyMove, cluster.pages);
+  REQUIRE(cluster.await_job().outcome == KeyMove::Outcome::kDone);
+  cluster.h.cut.clear();
+  std::vector<std::string> lengths;
+  while (lengths.size() < 2000) {
+    RuledCluster::send(late, {{"RPUSH", "page:list", "x"}});
+    cluster.h.run_for(kMillisecond / 2);
+    lengths.push_back(":" + std::to_string(lengths.size() + 1) + "\r\n");
+  }
+  CHECK(cluster.replies(late, lengths.size()) == lengths);
+}
+
+TEST_CASE("no command overtakes an EXEC whose key has come under a new rule since it was queued") {
+  RuledCluster cluster(1, true);
+  Session& session = cluster.client(*cluster.nodes[GENERATE(0, 1, 2)]);
+  REQUIRE(cluster.last_reply(session, {{"READONLY"}, {"MULTI"}, {"RPUSH", "page:list", "first"}}) == "+QUEUED\r\n");
+  cluster.order(Request::Kind::kCreateKeyspace, cluster.pages);
+  CHECK(cluster.last_reply(session, {{"EXEC"}, {"RPUSH", "page:list", "second"}}) == ":2\r\n");
+}
+
 TEST_CASE("transactions and scripts wait on a node that has missed the first rule of a `default` with 16 databases") {
   RuledCluster cluster(1, true);
   Session& session = cluster.client(*cluster.nodes[0]);

@@ -337,7 +337,7 @@ TEST_CASE("after a split, a command that has not run waits for the earlier ones"
   const auto is_taken_back = [&](size_t at, std::string_view key, bool has_moved) {
     const std::array<std::string_view, 2> argv{"GET", key};
     const ReplyTarget target{{ReplyAddress::Kind::kSession, {}, h.session->id(), h.sink.queue[at].where.sequence}};
-    return h.session->try_take_back(OwnedCommand({find_command("GET"), argv, {}, 2, target}), has_moved);
+    return h.session->order().try_take_back(OwnedCommand({find_command("GET"), argv, {}, 2, target}), has_moved);
   };
   CHECK_FALSE(is_taken_back(1, "b", false));
   CHECK_FALSE(is_taken_back(0, "a", true));
