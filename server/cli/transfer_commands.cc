@@ -190,7 +190,8 @@ Result<void> replay_file_into_cluster(Transfer& job, transfer::ImportProgress& p
   for (const auto& [from, to] : job.plan.databases) CAIRN_TRY_VOID(progress.attach_database(to));
   CAIRN_TRY_VOID(
       transfer::ClusterSink(job.target, job.plan, Existing::kReplace, job.clock, "").load_scripts_and_functions());
-  transfer::Replay replay(job.target, progress, job.plan, left_out);
+  transfer::LibraryNames libraries(std::from_range, job.plan.libraries | std::views::keys);
+  transfer::Replay replay(job.target, progress, job.plan, left_out, libraries);
   CAIRN_TRY_VOID(job.pass("importing", replay));
   CAIRN_TRY_VOID(progress.check_databases_still_attached());
   return progress.end_import_on_cluster();

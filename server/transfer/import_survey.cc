@@ -9,6 +9,7 @@
 #include "server/commands/dump/rdb_value.h"
 #include "server/commands/json/text_parser.h"
 #include "server/commands/keys.h"
+#include "server/commands/scripting/function_libraries.h"
 #include "server/commands/series/access.h"
 #include "server/lua/vm/engine.h"
 #include "server/lua/vm/shebang.h"
@@ -132,9 +133,14 @@ Result<void> check_target_eviction_disabled(Target& target, const Plan& plan) {
 Result<std::map<std::string, std::string>> fetch_function_libraries(Target& target) {
   CAIRN_TRY(const std::string reply, target.send_and_await_reply(0, {"FUNCTION", "DUMP"}));
   CAIRN_TRY(const std::vector<std::string> dump, flatten_reply(reply));
-  const auto payload = rdb::verify_and_strip_dump_footer(dump.empty() ? std::string_view() : dump[0]);
-  const auto texts = payload ? rdb::parse_function_dump_libraries(payload->body, reply.size()) : std::nullopt;
-  if (!texts) return unsupported_import_error("the cluster's answer to FUNCTION DUMP is malformed");
+  return parse_function_dump(dump.empty() ? std::string_view() : dump[0]);
+}
+
+Result<std::map<std::string, std::string>> parse_function_dump(std::string_view dump) {
+  const auto payload = rdb::verify_and_strip_dump_footer(dump);
+  const auto texts =
+      payload ? rdb::parse_function_dump_libraries(payload->body, FunctionLibraries::kBytesMax) : std::nullopt;
+  if (!texts) return unsupported_import_error("the result of FUNCTION DUMP is malformed");
   std::map<std::string, std::string> libraries;
   for (const std::string& text : *texts) {
     CAIRN_TRY(const lua::Library library, lua::load_library_for_validation(text));

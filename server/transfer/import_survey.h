@@ -90,6 +90,7 @@ inline bool is_due(uint64_t expire_ms, const Clock& clock) { return expire_ms !=
 
 // Returns the function libraries of the cluster: each name with its source text.
 Result<std::map<std::string, std::string>> fetch_function_libraries(Target& target);
+Result<std::map<std::string, std::string>> parse_function_dump(std::string_view dump);  // Returns the same form.
 // Fails if a keyspace of the plan evicts keys. It could evict a large key between two of its pieces.
 Result<void> check_target_eviction_disabled(Target& target, const Plan& plan);
 

@@ -43,8 +43,9 @@ class ShardFeed final : private Sink {
         addresses_(shard.addresses),
         spool_(spool),
         left_out_(spool.rewind_to_checkpoint()),
+        libraries_(spool.libraries_at_checkpoint()),
         survey_(job.target, job.facts, job.choices, job.clock),
-        replay_(job.target, following, survey_.plan(), left_out_, shard.slots, spool.refused_writes()),
+        replay_(job.target, following, survey_.plan(), left_out_, libraries_, shard.slots, spool.refused_writes()),
         link_(job.source, shard.addresses, spool, job.clock) {}
 
   // An import that resumes no longer has the full copy, which states the version too.
@@ -69,11 +70,12 @@ class ShardFeed final : private Sink {
     spool_.set_applied_position({spool_.state().copy_bytes, plan.selected});
     job_.tell(fmt::format("imported {} keys", plan.keys + plan.due));
     left_out_ = plan.left_out_keys;
+    libraries_.insert_range(plan.libraries | std::views::keys);
     return checkpoint();
   }
 
   Result<void> checkpoint() {
-    return spool_.save_checkpoint_and_trim(left_out_);
+    return spool_.save_checkpoint_and_trim(left_out_, libraries_);
   }  // Requires: settle() has followed send_some().
   const LeftOutKeys& left_out() const { return left_out_; }
 
@@ -151,6 +153,7 @@ class ShardFeed final : private Sink {
   std::optional<SourceClient> asked_;  // The connection for COMMAND GETKEYS, once one was needed.
   ReplicationSpool& spool_;
   LeftOutKeys left_out_;  // The keys that are left out, as of the last command sent.
+  LibraryNames libraries_;
   size_t reasons_told_ = 0;
   ImportSurvey survey_;
   Replay replay_;

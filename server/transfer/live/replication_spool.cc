@@ -2,11 +2,13 @@
 
 #include <fcntl.h>
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include <fstream>
+#include <ranges>
 #include <sstream>
 
 #include "base/codec.h"
@@ -33,6 +35,7 @@ Result<std::unique_ptr<ReplicationSpool>> ReplicationSpool::open(const std::stri
     spool->state_ = State{spool->state_.run + "!"};
     spool->checkpoint_ = {};
     spool->left_out_.clear();
+    spool->libraries_.clear();
   }
   return spool;
 }
@@ -41,8 +44,10 @@ bool ReplicationSpool::load_state_file() {
   std::ifstream file(path_ + ".state", std::ios::binary);
   std::string line;
   std::getline(file, line);
-  std::istringstream(line) >> state_.run >> state_.copy_bytes >> state_.source_offset >> checkpoint_.offset >>
-      checkpoint_.database >> state_.history;
+  std::istringstream words(line);
+  words >> state_.run >> state_.copy_bytes >> state_.source_offset >> checkpoint_.offset >> checkpoint_.database >>
+      state_.history;
+  libraries_.insert_range(std::views::istream<std::string>(words));
   state_.applied = checkpoint_;
   const std::string rest(std::istreambuf_iterator<char>(file), {});
   Decoder in(rest);
@@ -65,6 +70,7 @@ Result<void> ReplicationSpool::truncate_for_new_run(const std::string& run_id) {
     state_ = {run_id};
     checkpoint_ = {};
     left_out_.clear();
+    libraries_.clear();
     refused_.clear();
   }
   CAIRN_TRY_VOID(save_state_file());
@@ -104,11 +110,12 @@ void ReplicationSpool::set_applied_position(CommandsRead applied) {
   state_.applied = applied;
 }
 
-Result<void> ReplicationSpool::save_checkpoint_and_trim(const LeftOutKeys& left_out) {
+Result<void> ReplicationSpool::save_checkpoint_and_trim(const LeftOutKeys& left_out, const LibraryNames& libraries) {
   {
     const std::lock_guard lock(mutex_);
     checkpoint_ = state_.applied;
     left_out_ = left_out.encode();
+    libraries_ = libraries;
     refused_.erase(refused_.begin(), refused_.lower_bound({kCommandPositions + checkpoint_.offset}));
   }
   return save_state_file();
@@ -118,6 +125,11 @@ LeftOutKeys ReplicationSpool::rewind_to_checkpoint() {
   const std::lock_guard lock(mutex_);
   state_.applied = checkpoint_;
   return LeftOutKeys::decode(left_out_).value_or(LeftOutKeys());
+}
+
+LibraryNames ReplicationSpool::libraries_at_checkpoint() const {
+  const std::lock_guard lock(mutex_);
+  return libraries_;
 }
 
 Result<void> ReplicationSpool::persist_refused_write(WriteId write) {
@@ -136,8 +148,8 @@ std::set<WriteId> ReplicationSpool::refused_writes() const {
 Result<void> ReplicationSpool::save_state_file() {
   const std::lock_guard lock(mutex_);
   const std::string path = path_ + ".state", next = path + ".new";
-  std::string text = fmt::format("{} {} {} {} {} {}\n", state_.run, state_.copy_bytes, state_.source_offset,
-                                 checkpoint_.offset, checkpoint_.database, state_.history);
+  std::string text = fmt::format("{} {} {} {} {} {} {}\n", state_.run, state_.copy_bytes, state_.source_offset,
+                                 checkpoint_.offset, checkpoint_.database, state_.history, fmt::join(libraries_, " "));
   put_varint(text, refused_.size());
   for (const auto& [position, slot] : refused_) {
     put_u64(text, position);

@@ -8,6 +8,7 @@
 
 #include "server/transfer/aof_source.h"
 #include "server/transfer/left_out.h"
+#include "server/transfer/replay/code_replay.h"
 #include "server/transfer/replay/import_progress.h"
 
 namespace cairn::server::transfer {
@@ -51,10 +52,11 @@ class ReplicationSpool {
   // Changes only the state in memory; save_checkpoint_and_trim() saves it.
   void set_applied_position(CommandsRead applied);
 
-  // Saves how far the spool is applied, and frees the disk space below that point. `left_out` must be the keys that are
-  // left out at that point. An interrupted import resumes there.
-  Result<void> save_checkpoint_and_trim(const LeftOutKeys& left_out);
+  // Saves how far the spool is applied, and frees the disk space below that point. `left_out` and `libraries` must be
+  // those of that point. An interrupted import resumes there.
+  Result<void> save_checkpoint_and_trim(const LeftOutKeys& left_out, const LibraryNames& libraries);
   LeftOutKeys rewind_to_checkpoint();
+  LibraryNames libraries_at_checkpoint() const;
   // Records on disk that the cluster has refused a write, before the import acts on that. So every replay from the
   // checkpoint leaves out the same keys as the first one did.
   Result<void> persist_refused_write(WriteId write);
@@ -75,6 +77,7 @@ class ReplicationSpool {
   State state_;
   CommandsRead checkpoint_;
   std::string left_out_;  // These are the encoded LeftOutKeys at the checkpoint.
+  LibraryNames libraries_;
   std::set<WriteId> refused_;
 };
 

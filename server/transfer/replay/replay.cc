@@ -99,7 +99,7 @@ Result<void> Replay::replay_command(const Command& command, const ReplayAction& 
     }
     case ReplayAction::Kind::kIndex: return replay_index_command(command, position);
     case ReplayAction::Kind::kNothing: break;
-    case ReplayAction::Kind::kCode: return replay_script_admin_command(command);
+    case ReplayAction::Kind::kCode: return replay_code_command(target_, command, libraries_);
     case ReplayAction::Kind::kFlushAll:
       left_out_.clear_database_or_all({});
       return following_.flush_databases_at_position({}, position);
@@ -221,20 +221,6 @@ Result<void> Replay::move_or_copy_across_keyspaces(const Command& command, const
   return moves
              ? send_write_at_position(replay_action.database, key, position, std::vector<std::string>{"DEL", key}, what)
              : Result<void>();
-}
-
-// FUNCTION and SCRIPT commands have no slot that could record their position. They are sent in a form that is safe to
-// replay.
-Result<void> Replay::replay_script_admin_command(const Command& command) {
-  std::vector<std::string> words = command.words;
-  const auto is = [&](size_t at, std::string_view word) { return equals_ignoring_case(words[at], word); };
-  if (is(1, "LOAD") && words.size() > 4)  // Before its release, Redis 7.0 named the engine and the library here.
-    words.back().insert(0, fmt::format("#!{} name={}\n", words[2], words[3]));
-  if (is(0, "FUNCTION") && is(1, "LOAD")) words = {"FUNCTION", "LOAD", "REPLACE", words.back()};
-  if (is(1, "RESTORE") && !is(words.size() - 1, "FLUSH")) words = {"FUNCTION", "RESTORE", words[2], "REPLACE"};
-  CAIRN_TRY(const std::string reply, target_.send_and_await_reply(0, std::move(Request().add_command({}, words))));
-  if (!reply.starts_with('-') || is_error(reply, kNoSuchLibrary)) return {};
-  return with_context(flatten_reply(reply).error(), command.describe_with_location());
 }
 
 }  // namespace cairn::server::transfer

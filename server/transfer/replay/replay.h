@@ -4,6 +4,7 @@
 #include <bitset>
 
 #include "server/transfer/import_survey.h"
+#include "server/transfer/replay/code_replay.h"
 #include "server/transfer/replay/import_progress.h"
 #include "server/transfer/replay/omission.h"
 #include "server/transfer/replay_action.h"
@@ -20,14 +21,15 @@ inline constexpr std::string_view kSlotHasMoved =
 // the beginning, or give the positions itself through replay_command().
 class Replay final : public Sink {
  public:
-  // The commands keep `left_out` current. `slots` are those that the source may write. The cluster has refused the
-  // writes in `refused` before, so their keys are left out.
-  Replay(Target& target, ImportProgress& following, const Plan& plan, LeftOutKeys& left_out,
+  // The commands keep `left_out` and the source's `libraries` current. `slots` are those that the source may write.
+  // The cluster has refused the writes in `refused` before, so their keys are left out.
+  Replay(Target& target, ImportProgress& following, const Plan& plan, LeftOutKeys& left_out, LibraryNames& libraries,
          const Slots& slots = Slots().set(), std::set<WriteId> refused = {})
       : target_(target),
         following_(following),
         plan_(plan),
         left_out_(left_out),
+        libraries_(libraries),
         slots_(slots),
         refused_(std::move(refused)) {}
 
@@ -52,7 +54,6 @@ class Replay final : public Sink {
                                    const What& what);
   Result<void> move_or_copy_across_keyspaces(const Command& command, const ReplayAction& replay_action,
                                              uint64_t position, const What& what);
-  Result<void> replay_script_admin_command(const Command& command);
   Result<void> replay_compaction_rule_command(const Command& command, const CommandSpec& spec, uint64_t position,
                                               const What& what);
   Result<void> replay_index_command(const Command& command, uint64_t position);
@@ -62,6 +63,7 @@ class Replay final : public Sink {
   ImportProgress& following_;
   const Plan& plan_;
   LeftOutKeys& left_out_;
+  LibraryNames& libraries_;
   const Slots slots_;
   const std::set<WriteId> refused_;
   // Maps each database of the source to its database in the cluster, after the SWAPDBs so far.

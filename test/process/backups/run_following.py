@@ -271,6 +271,38 @@ def live_under_kills(workspace, victims, program="redis-server"):
         expect(lines[:-1] == ["db 0 key 'burst': other elements", "db 0 key 'stranger': only in the cluster"], lines)
 
 
+def own_libraries_stay(workspace):
+    """A source that removes all its function libraries removes no others, in a file and also after a live import has resumed."""
+    node = Cluster(workspace.path, 1, FEW_RANGES).start().nodes[0]
+
+    def load(name):
+        return "FUNCTION", "LOAD", "#!lua name=%s\nredis.register_function('%s', function() return 1 end)" % (name, name)
+
+    with redis(workspace, "--appendonly", "yes") as old, node.client_connection() as new:
+        def expect_libraries(*names):
+            present = sorted(library[1].decode() for library in new("FUNCTION", "LIST"))
+            expect(present == sorted(["own", *names]), "the cluster has the libraries %s" % present)
+
+        run_all(new, [load("own")])
+        run_all(old, [load("dumped")])
+        dump = old("FUNCTION", "DUMP")
+        run_all(old, [("FUNCTION", "FLUSH"), load("replaced"), ("FUNCTION", "RESTORE", dump, "FLUSH"), ("SET", "k", 1), ("PING",)])
+        cairnd("import", to(node), Path(old("CONFIG", "GET", "dir")[1].decode(), "appendonlydir"))
+        expect_libraries("dumped")
+
+        run_all(new, [("FLUSHALL",)])
+        for command, names in (load("followed"), ("dumped", "followed")), (("FUNCTION", "FLUSH"), ()):
+            with following(workspace, old, to(node)) as importer:
+                try:
+                    caught_up(workspace, old)
+                    run_all(old, [command])
+                    caught_up(workspace, old)
+                finally:
+                    importer.terminate()
+            expect_libraries(*names)
+        expect(b"sync_full:1\r" in old("INFO", "stats"), "the import has not resumed")
+
+
 def beginning_again(workspace):
     """A live import starts over after SWAPDB or a lost backlog, and reaches equal contents."""
     node = Cluster(workspace.path, 1, FEW_RANGES).start().nodes[0]
@@ -407,6 +439,7 @@ def main():
     runner.check("following_prefix_rules", prefix_rules)
     runner.check("following_keyspace", followed_keyspace)
     runner.check("following_kills", lambda workspace: live_under_kills(workspace, ("importer", "link", "split", "importer", "leader")))
+    runner.check("following_own_libraries_stay", own_libraries_stay)
     runner.check("following_beginning_again", beginning_again)
     runner.check("following_recipes", recipes)
     if runner.arguments.full:
