@@ -24,11 +24,13 @@ std::string new_backup_id(uint64_t now_ms, uint64_t serial) {
 }
 
 std::string BackupJob::description() const {
-  if (is_being_undone()) return fmt::format("the restore of backup {} is undone: {}", undo.order->backup, undo.cause);
-  constexpr std::array kVerbs{"is written to", "is verified in", "is deleted from", "is restored from"};
-  return fmt::format("{} {} the store {}{}", order.backup.empty() ? "the latest backup" : "backup " + order.backup,
-                     kVerbs.at(static_cast<size_t>(order.kind)), order.store,
-                     order.before.empty() ? "" : ", before " + order.before);
+  if (is_being_undone()) return fmt::format("undoing the restore of backup {}: {}", undo.order->backup, undo.cause);
+  constexpr std::array kVerbs{"writing", "verifying", "deleting", "restoring"};
+  constexpr std::array kPrepositions{"to", "in", "from", "from"};
+  const auto kind = static_cast<size_t>(order.kind);
+  return fmt::format("{} {} {} the store {}{}", kVerbs.at(kind),
+                     order.backup.empty() ? "the latest backup" : "backup " + order.backup, kPrepositions.at(kind),
+                     order.store, order.before.empty() ? "" : ", before " + order.before);
 }
 
 std::pair<uint64_t, uint64_t> BackupJob::moved_and_total_bytes() const {

@@ -518,7 +518,7 @@ def flushes_under_load_and_kills(workspace):
             expect(site.call("SET", "late", 1).startswith("READONLY"), "a client writes while what is replaced is saved")
             if chance.random() < 0.5:
                 store.goes_on.set()
-                wait_for(lambda: "is written to" not in site.get("backup-jobs")[0]["text"], "the emptying", pause=0)
+                wait_for(lambda: "writing backup" not in site.get("backup-jobs")[0]["text"], "the emptying", pause=0)
             kill(leader=True).start()
             store.goes_on.set()
             site.wait_ready()
