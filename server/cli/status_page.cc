@@ -63,14 +63,15 @@ std::string format_node_status_table(const ClusterAnswers& answers) {
   for (const json& node : answers.nodes) {
     const auto id = node.at("id").get<uint64_t>();
     const NodeWork& own = work[id];
-    std::string state = node.value("membership", "up");  // Nodes of the first release do not send this field.
-    if (node.at("state") != "reachable") state = state == "up" ? "no answer" : state + ", no answer";
+    std::string state = node.value("membership", "up");        // Nodes of the first release do not send this field.
+    const bool answers_now = node.at("state") == "reachable";  // Otherwise a new leader does not know what it has.
+    if (!answers_now) state = state == "up" ? "no answer" : state + ", no answer";
     if (node.at("disk_full").get<bool>()) state += ", disk full";
     rows.push_back({std::to_string(id), state, known ? std::to_string(own.leads) : "-",
                     known ? std::to_string(own.copies) : "-",
-                    !known         ? "-"
-                    : own.snapshot ? "snapshot"
-                                   : std::to_string(own.lag),
+                    !known || !answers_now ? "-"
+                    : own.snapshot         ? "snapshot"
+                                           : std::to_string(own.lag),
                     value_cell(node.at("client_addr")), value_cell(node.at("admin_addr"))});
   }
   // These columns appear only if some node has a value for them.
