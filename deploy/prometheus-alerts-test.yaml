@@ -95,6 +95,7 @@ tests:
       - {series: 'cairn_status_messages{instance="c",name="import_blocks_writes"}', values: '0x40 1x10'}
       - {series: 'cairn_backup_stores_overdue{instance="c"}', values: '1x50'}
       - {series: 'cairn_status_messages{instance="c",name="backup_incomplete"}', values: '0x25 1x25'}
+      - {series: 'cairn_status_messages{instance="c",name="backup_corrupt"}', values: '0x25 1x25'}
       - {series: 'cairn_status_messages{instance="c",name="backup_retention_failing"}', values: '0x25 1x25'}
       - {series: 'cairn_tls_expiry_seconds{instance="c",use="peer",certificate="node"}', values: '1210000-60x50'}
       - {series: 'cairn_tls_expiry_seconds{instance="c",use="client",certificate="node"}', values: '1210000-60x50'}
@@ -117,6 +118,7 @@ tests:
           - {labels: '{alertname="CairnWritesBlocked"}', value: 1}
           - {labels: '{alertname="CairnBackupTooOld"}', value: 1}
           - {labels: '{alertname="CairnBackupIncomplete"}', value: 1}
+          - {labels: '{alertname="CairnBackupCorrupt"}', value: 1}
           - {labels: '{alertname="CairnBackupRetentionFails"}', value: 1}
           - {labels: '{alertname="CairnCertificateExpires"}', value: 1}
   # All pods of one cluster vanish, and then those of the other. In a third one, a pod is replaced.

@@ -246,6 +246,13 @@ groups:
         annotations:
           summary: "The newest backup lacks keys, or may lack recent writes"
           action: "`cairnd status` says what is missing. Bring the nodes back or repair the keys, and run `cairnd backup create`."
+      - alert: CairnBackupCorrupt
+        expr: max by (job) (cairn_status_messages{name="backup_corrupt"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "A verification has found the newest backup corrupt"
+          action: "Run `cairnd backup create`, which writes the corrupt chunks again, and check the store."
       - alert: CairnBackupRetentionFails
         expr: max by (job) (cairn_status_messages{name="backup_retention_failing"}) > 0
         for: 15m

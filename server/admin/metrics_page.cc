@@ -111,6 +111,7 @@ void add_status_messages(MetricsText& page, const NodeAdmin& node) {
                            "connection_blocked",
                            "keyspace_full",
                            "backup_failing",
+                           "backup_corrupt",
                            "backup_incomplete",
                            "backup_retention_failing",
                            "disk_low",

@@ -11,7 +11,4 @@ struct BackupCatalog;
 // Names what the job was ordered to do, in words that hold while it runs and after any result. Empty: it is unknown.
 std::string backup_job_title(const BackupCatalog& catalog, uint64_t serial);
 
-// Returns the result of the verification that has found the store's newest backup corrupt, or else an empty text.
-std::string corruption_of_newest_backup(const BackupCatalog& catalog, const std::string& store);
-
 }  // namespace cairn::server

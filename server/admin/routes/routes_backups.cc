@@ -6,10 +6,10 @@
 #include "base/units.h"
 #include "config/node_config.h"
 #include "server/admin/data_routes.h"
-#include "server/admin/jobs/backup_results.h"
 #include "server/admin/local_jobs.h"
 #include "server/admin/routes/backups_json.h"
 #include "server/backup/job/backup_service.h"
+#include "server/cluster/backups/backup_corruption.h"
 #include "server/cluster/planner/keyspace_grants.h"
 #include "server/node/node_admin.h"
 
@@ -86,7 +86,7 @@ json schedule_json(const std::string& name, BackupCatalog& catalog, uint64_t now
           {"next_ms", chosen(store.next_backup_due_ms())},
           {"overdue", store.overdue(now_ms)},
           {"incomplete", catalog.notes[name].gaps},
-          {"corruption", corruption_of_newest_backup(catalog, name)},
+          {"corruption", jobs_of_newest_backup(catalog, name).corruption()},
           {"failure", store.failure}};
 }
 

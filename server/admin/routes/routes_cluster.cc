@@ -8,13 +8,11 @@
 #include "base/version.h"
 #include "server/admin/admin_api.h"
 #include "server/admin/data_routes.h"
-#include "server/admin/jobs/backup_results.h"
 #include "server/admin/member_status_history.h"
 #include "server/admin/node_names.h"
 #include "server/admin/routes/client_impact.h"
 #include "server/admin/routes/routes_history.h"
 #include "server/call/internal_commands.h"
-#include "server/cluster/backups/backup_catalog.h"
 #include "server/cluster/planner/advice.h"
 #include "server/cluster/planner/cluster_health.h"
 #include "server/cluster/status/config_differences.h"
@@ -131,17 +129,6 @@ void add_config_differences(json& warnings, json& notes, const NodeAdmin& node) 
   for (const auto& m : found.notes) notes.push_back(status_note(m.name, m.text, m.hint));
 }
 
-void add_corrupt_backups(json& warnings, const Directory& directory) {
-  const BackupCatalog catalog = BackupCatalog::of(directory);
-  for (const auto& [name, store] : catalog.stores) {
-    const std::string corruption = corruption_of_newest_backup(catalog, name);
-    if (corruption.empty()) continue;
-    warnings.push_back(message("backup_corrupt", false,
-                               fmt::format("the newest backup in the store {} is corrupt: {}", name, corruption),
-                               "Take a new backup, with `cairnd backup create`. It writes the corrupt chunks again."));
-  }
-}
-
 void add_names_of_blamed(json& messages, const Directory& directory) {
   for (json& one : messages) {
     json names = json::array();
@@ -173,7 +160,6 @@ void cluster(const AdminSources& s, const AdminDone& done) {
   add_config_differences(messages, notes, node);
   if (s.tls_findings) add_tls_findings(messages, notes, s.tls_findings());
   if (s.tls != nullptr) add_tls_messages(messages, node, *s.tls);
-  add_corrupt_backups(messages, node.directory());
   add_client_impact(messages, node);
   add_names_of_blamed(messages, node.directory());
   done(json_reply({{"id", to_hex(node.identity().cluster)},

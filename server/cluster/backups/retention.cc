@@ -6,6 +6,7 @@
 #include <ranges>
 #include <utility>
 
+#include "server/cluster/backups/backup_corruption.h"
 #include "server/cluster/backups/retention_failure.h"
 
 namespace cairn::server {
@@ -74,7 +75,10 @@ void forget_old_jobs(BackupCatalog& catalog, uint64_t now_ms) {
        catalog.ended | std::views::reverse | std::views::take(BackupCatalog::kEndedKept))
     kept.insert(job.serial);
   for (const auto& [name, store] : catalog.stores) {
-    if (const BackupCatalog::Ended* job = job_with_failed_retention(catalog, name)) kept.insert(job->serial);
+    const NewestBackupJobs newest = jobs_of_newest_backup(catalog, name);
+    for (const auto* job : {job_with_failed_retention(catalog, name), newest.creation, newest.failed_verification}) {
+      if (job != nullptr) kept.insert(job->serial);
+    }
   }
   std::erase_if(catalog.ended, [&](const BackupCatalog::Ended& job) { return !kept.contains(job.serial); });
 }

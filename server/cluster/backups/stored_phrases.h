@@ -31,6 +31,11 @@ inline BackupTrigger parse_backup_trigger(std::string_view before) {
 // Whether the reason why a job has not succeeded says that an operator has cancelled it.
 inline bool parse_backup_cancellation(std::string_view failure) { return failure.contains(kBackupCancelled); }
 
+// Whether the reason why a verification has failed is corruption, and not a store that did not answer.
+inline bool parse_backup_corruption(std::string_view failure) {
+  return failure.contains("corrupt") || failure.contains("does not read as it was written");
+}
+
 // Returns the part of a job's result that says why old backups were not deleted, or an empty text.
 inline std::string_view parse_retention_failure(std::string_view result) {
   const size_t at = result.find(kRetentionFailed);

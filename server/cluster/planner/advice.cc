@@ -8,6 +8,7 @@
 #include <map>
 
 #include "base/units.h"
+#include "server/cluster/backups/backup_corruption.h"
 #include "server/cluster/backups/retention_failure.h"
 #include "server/cluster/planner/network_messages.h"
 #include "server/cluster/planner/planner_facts.h"
@@ -369,6 +370,10 @@ class Adviser {
         warn("backup_failing",
              fmt::format("flushes need a backup to the store {}, and the last one has failed: {}", name, store.failure),
              kLookAndTry);
+      }
+      if (const std::string text = jobs_of_newest_backup(facts_.backups, name).corruption(); !text.empty()) {
+        warn("backup_corrupt", fmt::format("the newest backup in the store {} is corrupt: {}", name, text),
+             "Take a new backup, with `cairnd backup create`. It writes the corrupt chunks again.");
       }
       if (const BackupCatalog::Ended* job = job_with_failed_retention(facts_.backups, name)) {
         warn("backup_retention_failing",

@@ -2,6 +2,8 @@
 
 #include <catch2/catch.hpp>
 
+#include "server/cluster/backups/backup_corruption.h"
+
 using namespace cairn;
 using namespace cairn::server;
 
@@ -109,6 +111,26 @@ TEST_CASE_METHOD(RetainingStore, "restores hold five backups at most, and a repe
   }
   CHECK(backups.size() == schedule.keep_last + kRestoreSourcesHeldMax);
   CHECK(catalog.ended.size() < BackupCatalog::kEndedKept + kRestoreSourcesHeldMax);
+}
+
+TEST_CASE_METHOD(RetainingStore, "a corrupt newest backup is reported until the next one, through many other jobs") {
+  const auto run_other_jobs = [&] {
+    for (size_t round = 0; round < 2 * BackupCatalog::kEndedKept; ++round)
+      run_job({.store = "far"}, std::string("complete"));
+  };
+  const auto corruption = [&] { return jobs_of_newest_backup(catalog, "main").corruption(); };
+  back_up({{0, 10}});
+  const BackupOrder verify{
+      .kind = BackupOrder::Kind::kVerify, .store = "main", .backup = catalog.ended.back().order.backup};
+  run_other_jobs();
+  run_job(verify, Error{ErrorCode::kUnavailable, "the store does not answer"});
+  CHECK(corruption().empty());
+  run_job(verify, Error{ErrorCode::kCorruption, "a chunk is corrupt"});
+  CHECK(corruption() == "a chunk is corrupt");
+  run_other_jobs();
+  CHECK(corruption() == "a chunk is corrupt");
+  back_up({{0, 10}});
+  CHECK(corruption().empty());
 }
 
 TEST_CASE_METHOD(RetainingStore, "every backup before a flush stays for seven days") {
