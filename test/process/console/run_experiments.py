@@ -2,8 +2,8 @@
 """The lab's workbench and its experiments, in a headless Chromium and by visible controls alone. What the page says is compared
 with what a client of the test gets from the nodes.
 
-The experiments run on one lab, in the order of the page. With --full they do that twice. They then also run in a drawn order, which
-CAIRN_SEED repeats, and beside a load that takes all processors.
+The experiments run on one lab, in the order of the page. With --full they do that twice. They then also run on six nodes, in a drawn
+order, which CAIRN_SEED repeats, and beside a load that takes all processors.
 
 Screenshots are kept in CAIRN_SCREENSHOTS, if that is set.
 """
@@ -505,6 +505,12 @@ def experiments_once(workspace):
         run_all(page, (*EXPERIMENTS, stale_read))  # The repeated one meets what all others have left.
 
 
+def experiments_on_six_nodes(workspace):
+    """Every guided experiment succeeds in a lab with two sites of three nodes."""
+    with page_of(workspace, "--sites", "left,right", nodes=6) as page:
+        run_all(page, EXPERIMENTS)
+
+
 def experiments_twice(workspace):
     """All guided experiments succeed twice in the same lab."""
     with page_of(workspace) as page:
@@ -535,7 +541,7 @@ def experiments_beside_load(workspace):
 
 def main():
     runner = Runner(__doc__, time_limit_s=600)  # One check does all twelve experiments.
-    full = (experiments_twice, experiments_in_drawn_order, experiments_beside_load)
+    full = (experiments_on_six_nodes, experiments_twice, experiments_in_drawn_order, experiments_beside_load)
     for check in (workbench, own_faults, six_nodes, *(full if runner.arguments.full else [experiments_once])):
         runner.check("lab_" + check.__name__, check)
     runner.finish()
