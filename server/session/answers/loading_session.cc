@@ -30,6 +30,12 @@ bool must_wait_until_loaded(Argv argv, const ClientState& client) {
          (command.flags() & kListens) != 0;
 }
 
+// A node that knows of no login may have been down when the first password was set, and cannot ask anybody yet.
+bool can_judge_admin_commands(CommandSink& sink) {
+  const Users& users = sink.hub().users;
+  return users.loaded() && !users.has_staleness_limit() && (users.stored() || !sink.requirepass().empty());
+}
+
 // The parser takes no part of an unfinished command out of the input, which the next session reads from its start.
 ParserLimits non_consuming_limits(ParserLimits limits) {
   limits.long_arguments = std::numeric_limits<size_t>::max();
@@ -61,7 +67,7 @@ InfoSections LoadingSink::info_sections(Argv /*wanted*/) const {
 LoadingSession::LoadingSession(uint64_t id, CommandSink& sink, const SessionOptions& options)
     : session_(id, sink, options),
       parser_(non_consuming_limits(options.limits.parser)),
-      has_users_(sink.hub().users.loaded() && !sink.hub().users.has_staleness_limit()) {}
+      has_users_(can_judge_admin_commands(sink)) {}
 
 void LoadingSession::run_or_hold_client_input(std::string_view bytes) {
   input_ += bytes;

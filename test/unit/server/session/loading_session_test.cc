@@ -47,13 +47,19 @@ TEST_CASE("while a node loads, commands about the connection are answered and al
   CHECK(e.ask({"CLIENT", "ID"}) == ":7\r\n");
   CHECK(e.ask({"INFO", "persistence"}).find("loading:1\r\n") != std::string::npos);
   CHECK(e.ask({"INFO"}).find("loading_loaded_perc:25.00\r\n") != std::string::npos);
-  CHECK(e.ask({"CONFIG", "GET", "port"}).find("6379") != std::string::npos);
   CHECK(e.ask({"NOSUCH"}).starts_with("-ERR unknown command"));
   CHECK(e.ask({"GET"}).starts_with("-ERR wrong number"));
   CHECK(e.ask({"CLIENT", "NOSUCH"}).starts_with("-ERR unknown subcommand"));
   CHECK(e.send(request({"CLIENT", "REPLY", "SKIP"}) + request({"GET", "a"}) + request({"ECHO", "b"})) == bulk("b"));
   CHECK(e.ask({"QUIT"}) == "+OK\r\n");
   CHECK(e.session.wants_close());
+}
+
+TEST_CASE("a loading node answers admin commands only after a login, since it may have missed the first password") {
+  CHECK(Early().ask({"CONFIG", "GET", "port"}) == kLoadingReply);
+  Early e("secret");
+  REQUIRE(e.ask({"AUTH", "secret"}) == "+OK\r\n");
+  CHECK(e.ask({"CONFIG", "GET", "port"}).contains("6379"));
 }
 
 TEST_CASE("SUBSCRIBE, MONITOR and CLIENT TRACKING wait until the node has loaded") {
