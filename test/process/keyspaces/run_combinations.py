@@ -31,9 +31,10 @@ def follows_ring(cluster, keyspace, nodes):
 
 def send(node, keyspace, commands):
     with node.client_connection(30) as client:
-        replies = client.pipeline([("SELECT", keyspace["number"]), *commands])
+        # An ordered pipeline counts as a command on several slots, for which the planner postpones splits.
+        replies = client.pipeline([("CAIRN.CONSISTENCY", "ORDER", "KEY"), ("SELECT", keyspace["number"]), *commands])
     expect(not any(isinstance(reply, Error) for reply in replies), "%s: %s" % (keyspace["name"], [r for r in replies if isinstance(r, Error)][:1]))
-    return replies[1:]
+    return replies[2:]
 
 
 @contextlib.contextmanager

@@ -126,7 +126,7 @@ def direct_reads(workspace, prefix):
         wait_for(lambda: direct_share(False) == 0, "the end of direct reads", 60)
 
 
-MOVE_DUE_JOBS = """local due = redis.call('ZRANGE', KEYS[1], '-inf', '+inf', 'BYSCORE')
+MOVE_DUE_JOBS = """local due = redis.call('ZRANGE', KEYS[1], '-inf', 2, 'BYSCORE')
     redis.call('ZREMRANGEBYRANK', KEYS[1], 0, #due - 1)
     for first = 1, #due, 100 do redis.call('RPUSH', KEYS[2], unpack(due, first, math.min(first + 99, #due))) end
     return #due"""
@@ -138,6 +138,8 @@ def backlog_without_a_tag(workspace):
     with node.client_connection(240) as client:
         for _ in range(60):
             client("ZADD", "queues:default:delayed", *(word for _ in range(200) for word in (1, noise.randbytes(2000).hex())))
+        # If most jobs were due, the script would write the few others anew instead of deleting those, and would fit.
+        client("ZADD", "queues:default:delayed", *(word for later in range(13_000) for word in (3, later)))
 
         def move():
             return client("EVAL", MOVE_DUE_JOBS, 2, "queues:default:delayed", "queues:default")

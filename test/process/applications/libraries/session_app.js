@@ -1,10 +1,11 @@
 // Users log in at one web server and come back to the other.
-const { RedisStore } = require("connect-redis");
 const express = require("express");
 const session = require("express-session");
 const { anyOf, listen, nodeRedis, repeat, say } = require("./common");
 
 async function server(i) {
+  // The package is an ES module only, and `import` ignores NODE_PATH.
+  const { RedisStore } = require(`${process.env.NODE_PATH}/connect-redis/dist/connect-redis.js`);
   const store = new RedisStore({ client: await nodeRedis(i) });
   return listen(express()
     .use(session({ store, secret: "test", resave: false, saveUninitialized: false }))
