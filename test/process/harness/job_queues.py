@@ -114,6 +114,11 @@ class Application:
                     causes = [line.strip() for line in err if re.search(r"\w*(Error|Exception): ", line)]
                 raise Failure("%s ended with %d: %s" % (" ".join(process.args[4:]), process.returncode, causes[-1:]))
 
+    def requeued(self):
+        """Celery's worker puts its unacknowledged jobs back whenever its subscription is closed, as in a failover."""
+        with open(self.path + ".err", errors="replace") as err:
+            return sum(map(int, re.findall(r"^Restoring (\d+) unacknowledged", err.read(), re.M)))
+
     def mark(self):
         """From now on every feature must work twice, since the first time may have begun earlier."""
         self.before, self.due, self.marked = None, None, time.monotonic()
