@@ -36,14 +36,15 @@ bool is_slot_flush_command(const Command& command) {
 // Applies the spool of one source master to the cluster.
 class ShardFeed final : private Sink {
  public:
-  ShardFeed(const LiveJob& job, ImportProgress& following, const SourceShard& shard, ReplicationSpool& spool)
+  ShardFeed(const LiveJob& job, ImportProgress& following, const SourceShard& shard, ReplicationSpool& spool,
+            LibraryNames& libraries)
       : job_(job),
         following_(following),
         whole_source_(shard.slots.all()),
         addresses_(shard.addresses),
         spool_(spool),
         left_out_(spool.rewind_to_checkpoint()),
-        libraries_(spool.libraries_at_checkpoint()),
+        libraries_(libraries),
         survey_(job.target, job.facts, job.choices, job.clock),
         replay_(job.target, following, survey_.plan(), left_out_, libraries_, shard.slots, spool.refused_writes()),
         link_(job.source, shard.addresses, spool, job.clock) {}
@@ -153,7 +154,7 @@ class ShardFeed final : private Sink {
   std::optional<SourceClient> asked_;  // The connection for COMMAND GETKEYS, once one was needed.
   ReplicationSpool& spool_;
   LeftOutKeys left_out_;  // The keys that are left out, as of the last command sent.
-  LibraryNames libraries_;
+  LibraryNames& libraries_;
   size_t reasons_told_ = 0;
   ImportSurvey survey_;
   Replay replay_;
@@ -180,12 +181,16 @@ class LiveImport {
     CAIRN_TRY(ImportProgress following, ImportProgress::resume_or_prepare_import(job_.target, name()));
     CAIRN_TRY_VOID(following.flush_databases_at_position({}, 1));  // Completes a restart that was interrupted.
     CAIRN_TRY_VOID(check_databases(following));
+    if (following.resumes()) {
+      for (const auto& spool : spools_) libraries_.insert_range(spool->libraries_at_checkpoint());
+    }
     bool fits = true;
     for (size_t i = 0; i < shards_.size(); ++i) fits = fits && can_resume_spool(following, i);
     std::string why = fits || !following.resumes() ? "" : "the spool does not fit the source's slots or the options";
     for (;; fits = false) {
       if (!why.empty()) {
         job_.tell(why + ". The import empties its keyspaces, and begins again with a full copy");
+        CAIRN_TRY_VOID(delete_libraries(job_.target, libraries_));
         CAIRN_TRY_VOID(following.flush_and_restart_import());
       }
       for (size_t i = 0; !fits && i < shards_.size(); ++i)
@@ -286,7 +291,8 @@ class LiveImport {
 
   Result<void> follow(ImportProgress& following) {
     std::deque<ShardFeed> feeds;
-    for (size_t i = 0; i < shards_.size(); ++i) feeds.emplace_back(job_, following, shards_[i], *spools_[i]);
+    for (size_t i = 0; i < shards_.size(); ++i)
+      feeds.emplace_back(job_, following, shards_[i], *spools_[i], libraries_);
     for (ShardFeed& feed : feeds) feed.take_version(version_);
     for (ShardFeed& feed : feeds) CAIRN_TRY_VOID(feed.check_copy());
     for (ShardFeed& feed : feeds) CAIRN_TRY_VOID(feed.apply_copy());
@@ -391,7 +397,8 @@ class LiveImport {
   const std::optional<uint64_t> pause_s_;
   SourcePause& pause_;
   const std::function<void(Lag)>& show_;
-  LeftOutKeys left_out_;  // The left-out keys of all shards, once they have caught up.
+  LeftOutKeys left_out_;    // The left-out keys of all shards, once they have caught up.
+  LibraryNames libraries_;  // The cluster has these from the source.
   std::vector<SourceShard> shards_;
   std::string version_;
   std::vector<std::unique_ptr<ReplicationSpool>> spools_;  // by shard

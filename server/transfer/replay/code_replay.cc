@@ -16,11 +16,6 @@ Result<std::vector<std::string>> send_code_command(Target& target, const std::ve
   return flatten_reply(reply);
 }
 
-Result<void> delete_libraries(Target& target, const LibraryNames& names) {
-  for (const std::string& name : names) CAIRN_TRY_VOID(send_code_command(target, {"FUNCTION", "DELETE", name}));
-  return {};
-}
-
 Result<void> replay_code_words(Target& target, std::vector<std::string> words, LibraryNames& of_source) {
   const auto is = [&](size_t at, std::string_view word) { return equals_ignoring_case(words[at], word); };
   if (is(0, "FUNCTION") && is(1, "FLUSH")) return delete_libraries(target, of_source);
@@ -31,6 +26,7 @@ Result<void> replay_code_words(Target& target, std::vector<std::string> words, L
     of_source.insert_range(name);
     return {};
   }
+  if (is(1, "DELETE")) of_source.erase(words.back());
   if (is(1, "RESTORE")) {
     CAIRN_TRY(const auto libraries, parse_function_dump(words[2]));
     if (is(words.size() - 1, "FLUSH")) CAIRN_TRY_VOID(delete_libraries(target, of_source));
@@ -42,6 +38,12 @@ Result<void> replay_code_words(Target& target, std::vector<std::string> words, L
 }
 
 }  // namespace
+
+Result<void> delete_libraries(Target& target, LibraryNames& names) {
+  for (const std::string& name : names) CAIRN_TRY_VOID(send_code_command(target, {"FUNCTION", "DELETE", name}));
+  names.clear();
+  return {};
+}
 
 Result<void> replay_code_command(Target& target, const Command& command, LibraryNames& of_source) {
   const Result<void> done = replay_code_words(target, command.words, of_source);

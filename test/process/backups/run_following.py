@@ -302,6 +302,19 @@ def own_libraries_stay(workspace):
             expect_libraries(*names)
         expect(b"sync_full:1\r" in old("INFO", "stats"), "the import has not resumed")
 
+        with following(workspace, old, to(node)) as importer:
+            try:
+                run_all(old, [load("reused"), load("stale"), ("FUNCTION", "DELETE", "reused")])
+                caught_up(workspace, old)
+                run_all(new, [load("reused")])
+                # SWAPDB makes the import begin again, so it never replays the command behind it.
+                old.pipeline([("SWAPDB", 0, 1), ("FUNCTION", "FLUSH")])
+                wait_for(lambda: b"sync_full:2\r" in old("INFO", "stats"), "another full copy")
+                caught_up(workspace, old)
+            finally:
+                importer.terminate()
+        expect_libraries("reused")
+
 
 def beginning_again(workspace):
     """A live import starts over after SWAPDB or a lost backlog, and reaches equal contents."""
