@@ -251,7 +251,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "A verification has found the newest backup corrupt"
+          summary: "A verification or restore has found the newest backup corrupt"
           action: "Run `cairnd backup create`, which writes the corrupt chunks again, and check the store."
       - alert: CairnBackupRetentionFails
         expr: max by (job) (cairn_status_messages{name="backup_retention_failing"}) > 0

@@ -10,10 +10,12 @@ namespace cairn::server {
 
 // The catalog keeps both jobs, however many others have ended since.
 struct NewestBackupJobs {
+  // Null: it is unknown, as after the deletion of the newest backup. Then any backup may be the newest.
   const BackupCatalog::Ended* creation = nullptr;
-  const BackupCatalog::Ended* failed_verification = nullptr;  // Null: the backup is not known to be corrupt.
+  // The verification or restore that has found it corrupt, if there is one.
+  const BackupCatalog::Ended* failed_reading = nullptr;
 
-  std::string corruption() const { return failed_verification != nullptr ? failed_verification->text : ""; }
+  std::string corruption() const { return failed_reading != nullptr ? failed_reading->text : ""; }
 };
 NewestBackupJobs jobs_of_newest_backup(const BackupCatalog& catalog, const std::string& store);
 

@@ -76,7 +76,7 @@ void forget_old_jobs(BackupCatalog& catalog, uint64_t now_ms) {
     kept.insert(job.serial);
   for (const auto& [name, store] : catalog.stores) {
     const NewestBackupJobs newest = jobs_of_newest_backup(catalog, name);
-    for (const auto* job : {job_with_failed_retention(catalog, name), newest.creation, newest.failed_verification}) {
+    for (const auto* job : {job_with_failed_retention(catalog, name), newest.creation, newest.failed_reading}) {
       if (job != nullptr) kept.insert(job->serial);
     }
   }

@@ -133,6 +133,27 @@ TEST_CASE_METHOD(RetainingStore, "a corrupt newest backup is reported until the 
   CHECK(corruption().empty());
 }
 
+TEST_CASE_METHOD(RetainingStore, "a restore finds corruption too, also in the backup that a deletion has left newest") {
+  using enum BackupOrder::Kind;
+  const auto next_backup = [&] {
+    back_up({{0, 10}});
+    return catalog.ended.back().order.backup;
+  };
+  const std::string older = next_backup(), newer = next_backup();
+  const auto is_reported_after = [&](BackupOrder::Kind kind, const std::string& backup, bool succeeds) {
+    run_job({.kind = kind, .store = "main", .backup = backup},
+            succeeds ? Result<std::string>("done") : Error{ErrorCode::kCorruption, "a chunk is corrupt"});
+    return !jobs_of_newest_backup(catalog, "main").corruption().empty();
+  };
+  CHECK(!is_reported_after(kVerify, older, false));
+  CHECK(is_reported_after(kRestore, newer, false));
+  CHECK(is_reported_after(kRestore, newer, true));
+  CHECK(!is_reported_after(kDelete, newer, true));
+  CHECK(is_reported_after(kVerify, older, false));
+  CHECK(is_reported_after(kVerify, "another", true));
+  CHECK(!is_reported_after(kVerify, older, true));
+}
+
 TEST_CASE_METHOD(RetainingStore, "every backup before a flush stays for seven days") {
   for (int round = 0; round < 10; ++round) {
     back_up({{0, 10}}, {.before = "FLUSHALL"});
