@@ -99,6 +99,16 @@ void JobHistory::forget_running() {
 void JobHistory::record_ended(Entry entry) {
   CAIRN_ASSERT(entry.job.has_ended());
   std::deque<Entry>& kept = ended_.at(entry.by_operator ? 1 : 0);
+  // Both ranges of a merge have an order, but they are one job.
+  if (entry.job.kind == Job::Kind::kMerge && !kept.empty()) {
+    Entry& last = kept.back();
+    if (last.job.kind == Job::Kind::kMerge && last.job.range == entry.order.other &&
+        last.job.state == entry.job.state && last.job.text == entry.job.text) {
+      last.ids.append_range(entry.ids);
+      last.number = std::max(last.number, entry.number);
+      return;
+    }
+  }
   entry.order = {};
   kept.push_back(std::move(entry));
   if (kept.size() > kEndedKept) kept.pop_front();

@@ -72,6 +72,7 @@ TEST_CASE("job history: all steps of a merge have the result of the whole merge"
   c.apply(rows, {RangeId{1}, RangeId{2}});
   for (const char* id : {"range-1-1", "range-1-2", "range-2-1", "range-2-2"})
     CHECK(c.state(id) == (merges ? "done" : "failed"));
+  CHECK(c.history.ended_jobs().size() == 1);
 }
 
 TEST_CASE("job history: a merge fails if it ends with its first move") {
