@@ -61,6 +61,8 @@ std::string_view protocol_specific_text(ProtocolEvent::Kind kind, Protocol proto
     std::string_view text;
   };
   static constexpr auto kWordings = std::to_array<Wording>({
+      {Protocol::kMultiPaxos, kPreVote,
+       "asks whether it could win an election; it knows what is chosen up to {index}{times}"},
       {Protocol::kMultiPaxos, kFollower, "phase 2b: accepts what {node} proposes in {term}"},
       {Protocol::kMultiPaxos, kAppended, "accepts the value for {index}, in {term}"},
       {Protocol::kMultiPaxos, kEntrySent, "phase 2a: asks {node} to accept {index}"},

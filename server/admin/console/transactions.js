@@ -86,7 +86,7 @@ export async function showTransactions() {
   $("hot-locks").hidden = !locks?.length;
   $("no-hot-locks").hidden = locks?.length > 0;
   $("no-hot-locks").textContent = locks
-    ? "No command has waited for the lock of a key."
+    ? "No key has lock waits on record."
     : "No keys are shown: clients need a password and this node has no admin.token, or you may not read all keys.";
 }
 
