@@ -34,13 +34,16 @@ void accumulate_keyspace_counters(KeyspaceFigures& figures, KeyspaceId keyspace,
 
 void count_replica_and_its_lag(KeyspaceFigures& figures, const consensus::Status& status) {
   ++figures.replicas;
-  for (const auto& peer : status.peers) {
-    if (status.last_index > peer.match)
-      figures.lag_entries = std::max(figures.lag_entries, status.last_index.value - peer.match.value);
-  }
+  for (const auto& peer : status.peers)
+    figures.lag_entries = std::max(figures.lag_entries, known_lag_entries(status, peer));
 }
 
 }  // namespace
+
+uint64_t known_lag_entries(const consensus::Status& leader, const consensus::PeerStatus& follower) {
+  const bool is_unknown = follower.match.value == 0 && !follower.snapshotting;
+  return is_unknown || follower.match >= leader.last_index ? 0 : leader.last_index.value - follower.match.value;
+}
 
 std::vector<KeyspaceFigures> keyspace_figures(const NodeAdmin& node) {
   const DataPlaneFacts facts = node.data_plane_facts();

@@ -7,6 +7,11 @@
 
 #include "base/metrics.h"
 
+namespace cairn::consensus {
+struct PeerStatus;
+struct Status;
+}  // namespace cairn::consensus
+
 namespace cairn::server {
 
 class MetricsText;
@@ -26,5 +31,9 @@ struct KeyspaceFigures {
 // Returns the figures of each keyspace: `default` first, then the others by age. Call it on the range loop.
 std::vector<KeyspaceFigures> keyspace_figures(const NodeAdmin& node);
 void add_keyspace_metrics(MetricsText& page, const NodeAdmin& node);
+
+// How far a follower is behind. A new leader does not know that until the follower answers, and then this is 0.
+// Otherwise the whole log would count as the lag of a dead node.
+uint64_t known_lag_entries(const consensus::Status& leader, const consensus::PeerStatus& follower);
 
 }  // namespace cairn::server

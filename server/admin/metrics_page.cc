@@ -407,7 +407,7 @@ ReplicaFacts look_at_ranges(const NodeAdmin& node) {
     const auto [status, stats, accepts_commands] = *node.replica(id);
     uint64_t farthest = 0;
     for (const auto& peer : status.peers) {
-      const uint64_t lag = status.last_index > peer.match ? status.last_index.value - peer.match.value : 0;
+      const uint64_t lag = known_lag_entries(status, peer);
       facts.lag[peer.member.node] = std::max(facts.lag[peer.member.node], lag);
       farthest = std::max(farthest, lag);
     }

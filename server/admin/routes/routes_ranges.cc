@@ -6,6 +6,7 @@
 #include <ranges>
 
 #include "server/admin/admin_api.h"
+#include "server/admin/keyspace_figures.h"
 #include "server/admin/node_names.h"
 #include "server/admin/replica_calls.h"
 #include "server/call/internal_commands.h"
@@ -51,9 +52,9 @@ std::vector<ShownReplica> replica_views(const NodeAdmin& node, const RangeStatus
     for (const auto& peer : status.consensus.peers) {
       if (peer.member.node != member.node) continue;
       view.match = peer.match.value;
+      view.lag = confirmed ? known_lag_entries(status.consensus, peer) : 0;
       view.snapshotting = peer.snapshotting;
     }
-    view.lag = confirmed && last > view.match ? last - view.match : 0;
     view.reachable = reachable[member.node];
     views.push_back(view);
   }

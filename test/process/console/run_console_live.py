@@ -8,7 +8,7 @@ import json
 from console_page import column_of, console_of, look_at, refreshed, rows_of, shows, writing
 from harness.admin_api import TOKEN, single
 from harness.busy_client import advance_all
-from harness.cluster import Cluster, expect, wait_for
+from harness.cluster import Cluster, expect, metrics, wait_for
 from harness.command_line import cairnd_at
 from harness.logins import SECRET, set_user
 from harness.operations import create_keyspace, get, id_of, wait_whole
@@ -63,6 +63,9 @@ def busy_and_dead_node(workspace):
             advance_all([application], 200, "a log that is longer than any lag")
         third.kill()
         wait_for(lambda: get(cluster, "/v1/cluster")["serves_all_keys"] and get(cluster, "/v1/cluster")["nodes"]["reachable"] == 2, "new leaders")
+        lags = [replica["lag"] for one in get(cluster, "/v1/ranges?keyspace=default") for replica in one["replicas"]]
+        lags += [value for live in cluster.nodes[:2] for name, value in metrics(live.admin).items() if "_lag_entries" in name]
+        expect(max(lags) < 20, "the log of a new leader counts as the lag of the dead node: %s" % lags)
         with writing(node, "cart:"):
             check_all_keys_are_served(browser, workspace, cluster, node)
 
