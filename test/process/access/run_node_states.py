@@ -115,6 +115,11 @@ class Site:
         port = self.ports[listener]
         return TlsClient(port, context_for(self.certs.ca), timeout) if listener == "client.tls_listen" else Client(port, timeout)
 
+    def join_with_secret(self):
+        """The first password has made the cluster generate a peer secret, which a node with an empty disk needs."""
+        with open(data_file(self.first, "peer-secret")) as secret:
+            return [*self.join, "--peer.secret=" + secret.readline().strip()]
+
     # Each of these methods brings the node into one state, and leaves it at the end of the block.
 
     @contextlib.contextmanager
@@ -176,7 +181,7 @@ class Site:
         """A node that hears of its removal stops, so this one is removed while it is down, and then reaches nobody."""
         number = call(self.node, ADMIN, "GET", "/v1/cluster").json()["node"]
         self.node.terminate()
-        self.others.append(Node(os.path.join(self.path, "node4"), free_base(), 4, QUIET, self.join).start().wait_ready())
+        self.others.append(Node(os.path.join(self.path, "node4"), free_base(), 4, QUIET, self.join_with_secret()).start().wait_ready())
         wait_for(lambda: call(self.first, ADMIN, "POST", "/v1/nodes/%d/decommission" % number).status == 202, "the decommission")
         wait_for(lambda: call(self.first, ADMIN, "GET", "/v1/nodes/%d" % number).status == 404, "the removal", 60, 0.1)
         with self.isolated():
@@ -204,7 +209,7 @@ class Site:
     @contextlib.contextmanager
     def joining(self):
         """The cluster accepts the node, but cannot send it the system range."""
-        with calls_only(self.spare_port, self.node.peer), self.with_new_disk([*self.join, "--peer.advertise=127.0.0.1:%d" % self.spare_port]):
+        with calls_only(self.spare_port, self.node.peer), self.with_new_disk([*self.join_with_secret(), "--peer.advertise=127.0.0.1:%d" % self.spare_port]):
             wait_for(lambda: b"not joined yet" not in call(self.node, {}, "GET", "/readyz").body, "the join", 40)
             yield
 

@@ -13,6 +13,7 @@ namespace {
 constexpr std::string_view kLeaveTheLoop = "for i = 1, 340000 do end ";
 // The tiniest entries take fewer rows than some of these scripts write.
 constexpr std::string_view kExceedsEntry = "the script would write more than";
+constexpr std::string_view kExceedsRange = "a transaction across ranges may write";
 constexpr Duration kRivalScriptTime = 40 * kMillisecond;
 
 std::string long_script_text(std::string_view body) { return std::string(kLeaveTheLoop).append(body); }
@@ -94,9 +95,19 @@ void write_to_all_ranges_at_once(Stage& stage) {
   Words read{"MGET"};
   for (int i = 0; i < kKeys; ++i) read.push_back(stage.key_with_tag(static_cast<uint64_t>(i), "wide"));
   const auto reader = stage.connect(stage.number());
+  // With an index, even a lone MSET can have more rows than the tiniest entry takes. The second one removes old terms
+  // too.
+  bool fits = true;
+  for (const char* edition : {"first", "second"}) {
+    Words mset{"MSET"};
+    for (const std::string& key : read | std::views::drop(1)) mset.insert(mset.end(), {key, edition});
+    reader->send({mset});
+    fits = !receive_without_error(*reader, mset, stage.is_tiny("small entries") ? kExceedsRange : "").error();
+    if (!fits) break;
+  }
   std::vector<std::unique_ptr<Connection>> writers;
   while (writers.size() < kWriters) writers.push_back(stage.connect(stage.number()));
-  for (int round = 0; round < kRounds; ++round) {
+  for (int round = 0; fits && round < kRounds; ++round) {
     std::vector<Words> writes;
     std::set<std::string> editions;
     for (const auto& writer : writers) {

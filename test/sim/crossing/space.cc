@@ -94,6 +94,9 @@ const std::vector<Exclusion> kExclusions{
     {kMeanwhile, "conversion", kProtocol, "quorum|sites", "a convergent keyspace cannot be converted"},
     {kMeanwhile, "conversion", kPlace, "default|database", "default cannot be converted"},
     {kMeanwhile, "conversion", kIndex, "!none", "a keyspace with an index cannot be converted"},
+    {kMeanwhile, "prefix return", kCommand,
+     "FLUSHALL|FLUSHDB|SWAPDB|FT.ALIASADD|FT.ALIASDEL|FT.ALIASUPDATE|FT.ALTER|FT.CREATE|FT.DROP|FT.DROPINDEX",
+     "too many flushes make the job give up"},
     {kSharding, "whole", kMeanwhile, "split|merge", "a whole keyspace has one range"},
 };
 }  // namespace

@@ -378,7 +378,8 @@ Verdict Trial::compare_listeners(Listeners& listeners, bool killed) {
   if (listeners.broken()) {
     if (!killed) throw Violation("a listener loses its connection though no node has died");
     judge_.give_up(GiveUp::kListenerLost);
-    return Verdict::kNone;
+    // A node that reaches no leader closes its subscribers, as the manual says.
+    return meanwhile_->has(Meanwhile::kOutage) ? Verdict::kRefused : Verdict::kNone;
   }
   if (difference.empty()) return excused ? Verdict::kAgreed : Verdict::kJudged;
   if (!excused) throw Violation(difference);

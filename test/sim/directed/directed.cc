@@ -197,9 +197,11 @@ void follower_reads_what_a_weak_read_has_shown(SpreadCluster& nodes) {
   cluster.settle();
 
   for (const auto& machine : cluster.machines()) machine->hang_disk(100 * kMillisecond);
+  const Instant hangs_until = cluster.world().now() + 100 * kMillisecond;
   writer.send({{"CAIRN.WITH", "QUORUM", "SET", "k", "new"}});
   cluster.run_for(10 * kMillisecond);
-  require_situation(near.require({"GET", "k"}).text == "new" && !writer.has_reply(), "an uncommitted write is shown");
+  require_situation(near.require({"GET", "k"}).text == "new" && cluster.world().now() < hangs_until,
+                    "an uncommitted write is shown");
   if (const Reply got = far.require({"GET", "k"}); got.text != "new")
     throw Violation("after the leader has shown a new value, a follower answers " + to_text(got));
   (void)writer.receive();
@@ -394,7 +396,8 @@ constexpr auto kDirectedScenarios = std::to_array<DirectedScenario>({
     {"pipeline-waits-through-a-failed-transfer", &pipeline_waits_through_a_failed_transfer},
     {"pop-times-out-at-a-deposed-leader", &pop_times_out_at_a_deposed_leader},
     {"follower-reads-what-a-transaction-has-seen", &follower_reads_what_a_transaction_has_seen},
-    {"follower-reads-what-a-weak-read-has-shown", &follower_reads_what_a_weak_read_has_shown},
+    {"follower-reads-what-a-weak-read-has-shown", &follower_reads_what_a_weak_read_has_shown, false,
+     [](server::NodeOptions& options) { options.failures.lease_reads = true; }},
     {"decision-dies-with-its-leader", &decision_dies_with_its_leader},
     {"reader-loses-its-first-lock", &reader_loses_its_first_lock},
     {"decision-arrives-after-an-abort", &decision_arrives_after_an_abort},

@@ -112,6 +112,11 @@ TEST_CASE("a pipeline keeps its order while a split takes its key to another ran
   });
   test::HarnessNode& origin = c.follower();
   Session& session = c.client(origin);
+  // With the default order, a command for another range waits for all earlier ones anyway.
+  if (GENERATE(true, false)) {
+    test::QuietRange::send(session, {{"CAIRN.CONSISTENCY", "ORDER", "KEY"}});
+    REQUIRE(c.replies(session, 1) == test::QuietRange::Words{"+OK\r\n"});
+  }
   const uint16_t slot = sharding::key_slot("list");
   c.h.frame_delay = GENERATE(1, 3) * kMillisecond;
   c.h.events_a_turn = 100;
