@@ -44,6 +44,7 @@ TEST_CASE("a low job never goes to a thread for high jobs, a high one to whichev
   });
   released.count_down();
   low_done.wait();
+  pool.stop();  // ThreadSanitizer sees this join, but not always the latch, which spins inside the standard library.
   CHECK(low_by == "cairn-compact");
   CHECK(held_by != other_by);
 }
@@ -90,6 +91,7 @@ TEST_CASE("one thread does all jobs, high ones first") {
   }
   released.count_down();
   done.wait();
+  pool.stop();
   CHECK(order == "hl");
 }
 
