@@ -6,6 +6,7 @@
 
 #include <deque>
 #include <random>
+#include <ranges>
 
 #include "base/checksum.h"
 #include "server/commands/command.h"
