@@ -41,8 +41,9 @@ void count_replica_and_its_lag(KeyspaceFigures& figures, const consensus::Status
 }  // namespace
 
 uint64_t known_lag_entries(const consensus::Status& leader, const consensus::PeerStatus& follower) {
-  const bool is_unknown = follower.match.value == 0 && !follower.snapshotting;
-  return is_unknown || follower.match >= leader.last_index ? 0 : leader.last_index.value - follower.match.value;
+  uint64_t held = follower.match.value;
+  if (held == 0 && !follower.snapshotting) held = follower.probing ? follower.next.value - 1 : leader.last_index.value;
+  return leader.last_index.value - std::min(held, leader.last_index.value);
 }
 
 std::vector<KeyspaceFigures> keyspace_figures(const NodeAdmin& node) {

@@ -32,8 +32,8 @@ struct KeyspaceFigures {
 std::vector<KeyspaceFigures> keyspace_figures(const NodeAdmin& node);
 void add_keyspace_metrics(MetricsText& page, const NodeAdmin& node);
 
-// How far a follower is behind. A new leader does not know that until the follower answers, and then this is 0.
-// Otherwise the whole log would count as the lag of a dead node.
+// How far a follower is behind. Until it has answered a new leader, only the entries since the election count.
+// Otherwise the whole log would be the lag of a dead node.
 uint64_t known_lag_entries(const consensus::Status& leader, const consensus::PeerStatus& follower);
 
 }  // namespace cairn::server
