@@ -51,7 +51,7 @@ std::optional<uint64_t> parse_non_negative_count(std::string_view text) {
 
 Result<transfer::Choices> import_choices_from_options(const CliInput& input, const transfer::TargetFacts& facts,
                                                       Existing existing) {
-  transfer::Choices choices{{}, existing, input.has("--skip-unsupported")};
+  transfer::Choices choices{.existing = existing, .skip_unsupported = input.has("--skip-unsupported")};
   choices.warn = [](const std::string& text) {
     ProgressBar::erase();
     fmt::print(stderr, "warning: {}\n", terminal_text(text));
@@ -104,9 +104,11 @@ class Transfer {
   void plan_only_to_compare() { choices_.only_compares = true; }
 
   // The first pass over the file.
-  Result<void> check(Existing existing) {
+  Result<void> check(Existing existing) { return check(existing, existing); }
+  Result<void> check(Existing keys, Existing libraries) {
     transfer::Choices choices = choices_;
-    choices.existing = existing;
+    choices.existing = keys;
+    choices.existing_libraries = libraries;
     transfer::ImportSurvey survey(target, facts, choices, clock);
     CAIRN_TRY_VOID(pass("checking", survey));
     CAIRN_TRY(plan, survey.validate_and_take_plan());
@@ -188,10 +190,11 @@ Result<transfer::ImportProgress> open_resumable_file_import(Transfer& job) {
 Result<void> replay_file_into_cluster(Transfer& job, transfer::ImportProgress& progress,
                                       transfer::LeftOutKeys& left_out) {
   for (const auto& [from, to] : job.plan.databases) CAIRN_TRY_VOID(progress.attach_database(to));
+  transfer::CodeReplay code(job.target, job.plan.replaceable_libraries);
+  CAIRN_TRY_VOID(code.claim(job.plan.libraries));
   CAIRN_TRY_VOID(
       transfer::ClusterSink(job.target, job.plan, Existing::kReplace, job.clock, "").load_scripts_and_functions());
-  transfer::LibraryNames libraries(std::from_range, job.plan.libraries | std::views::keys);
-  transfer::Replay replay(job.target, progress, job.plan, left_out, libraries);
+  transfer::Replay replay(job.target, progress, job.plan, left_out, code);
   CAIRN_TRY_VOID(job.pass("importing", replay));
   CAIRN_TRY_VOID(progress.check_databases_still_attached());
   return progress.end_import_on_cluster();
@@ -261,7 +264,7 @@ Result<void> check_file_can_be_imported(Transfer& job, Existing existing, bool i
   const auto all = transfer::ImportProgress::fetch_database_imports(job.target);
   const auto follows = [](const auto& one) { return !one.second.import.empty(); };
   if (!all || std::ranges::none_of(*all, follows)) return job.check(existing);
-  CAIRN_TRY_VOID(job.check(Existing::kReplace));
+  CAIRN_TRY_VOID(job.check(Existing::kReplace, existing));
   if (job.plan.commands != 0) return {};
   std::set<uint64_t> written = job.plan.diverted;
   for (const auto& [from, to] : job.plan.databases) written.insert(to);

@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include <ranges>
+
 #include "base/ascii.h"
 #include "base/checksum.h"
 #include "server/commands/command.h"
@@ -9,7 +11,6 @@
 #include "server/commands/dump/rdb_value.h"
 #include "server/commands/json/text_parser.h"
 #include "server/commands/keys.h"
-#include "server/commands/scripting/function_libraries.h"
 #include "server/commands/series/access.h"
 #include "server/lua/vm/engine.h"
 #include "server/lua/vm/shebang.h"
@@ -130,25 +131,6 @@ Result<void> check_target_eviction_disabled(Target& target, const Plan& plan) {
   return {};
 }
 
-Result<std::map<std::string, std::string>> fetch_function_libraries(Target& target) {
-  CAIRN_TRY(const std::string reply, target.send_and_await_reply(0, {"FUNCTION", "DUMP"}));
-  CAIRN_TRY(const std::vector<std::string> dump, flatten_reply(reply));
-  return parse_function_dump(dump.empty() ? std::string_view() : dump[0]);
-}
-
-Result<std::map<std::string, std::string>> parse_function_dump(std::string_view dump) {
-  const auto payload = rdb::verify_and_strip_dump_footer(dump);
-  const auto texts =
-      payload ? rdb::parse_function_dump_libraries(payload->body, FunctionLibraries::kBytesMax) : std::nullopt;
-  if (!texts) return unsupported_import_error("the result of FUNCTION DUMP is malformed");
-  std::map<std::string, std::string> libraries;
-  for (const std::string& text : *texts) {
-    CAIRN_TRY(const lua::Library library, lua::load_library_for_validation(text));
-    libraries[library.name] = lua::without_byte_order_mark(text);
-  }
-  return libraries;
-}
-
 Result<void> ImportSurvey::take_key_piece(const Piece& piece) {
   const Key& key = piece.key;
   if (plan_.left_out.contains(key.offset)) return {};
@@ -245,7 +227,12 @@ Result<void> ImportSurvey::take_command(const Command& command) {
   };
   if (replay_action.kind == ReplayAction::Kind::kSwap)
     std::swap(first_number(replay_action.database), first_number(replay_action.other.value_or(0)));
-  return check_command_and_extend_plan(command, replay_action);
+  CAIRN_TRY_VOID(check_command_and_extend_plan(command, replay_action));
+  if (replay_action.kind != ReplayAction::Kind::kCode) return {};
+  const Result<LibraryTexts> loaded = libraries_loaded_by(command.words);
+  if (!loaded) return with_context(loaded.error(), command.describe_with_location());
+  for (const auto& [name, text] : *loaded) library_versions_[name].insert(hash64(text));
+  return {};
 }
 
 Result<void> ImportSurvey::take_definition(const Command& definition) {
@@ -327,6 +314,7 @@ Result<void> ImportSurvey::take_script_or_library(Code kind, std::string_view te
     return skip_or_reject_unsupported(nullptr,
                                       fmt::format("a library that does not load ({})", library.error().message));
   plan_.libraries[library->name] = lua::without_byte_order_mark(text);
+  library_versions_[library->name].insert(hash64(plan_.libraries[library->name]));
   return {};
 }
 
@@ -357,18 +345,32 @@ Result<Plan> ImportSurvey::validate_and_take_plan() {
   // Keys are written directly to the database in which they end up after the last SWAPDB.
   for (const auto at_end = plan_.databases; const auto& [last, first] : swapped_)
     plan_.databases[first] = at_end.at(last);
-  if (plan_.libraries.empty() || choices_.existing == Existing::kReplace) return std::move(plan_);
-  CAIRN_TRY(const auto present, fetch_function_libraries(target_));
-  for (const auto& [name, text] : present) {
-    const auto own = plan_.libraries.find(name);
-    if (own == plan_.libraries.end() || own->second == text) continue;
-    if (choices_.existing == Existing::kFail)
-      return unsupported_import_error(
-          fmt::format("another library {} {}", quote_and_truncate_name(name), kExistsAdvice));
-    warn("another library of the same name is kept: " + name);
-    plan_.libraries.erase(own);
-  }
+  CAIRN_TRY_VOID(check_libraries_absent_in_target());
   return std::move(plan_);
+}
+
+// A library with one of the source's texts is no obstacle, because an earlier run of the import may have loaded it.
+Result<void> ImportSurvey::check_libraries_absent_in_target() {
+  if (library_versions_.empty() || choices_.only_compares) return {};
+  if (choices_.existing_libraries == Existing::kReplace) {
+    plan_.replaceable_libraries.insert_range(library_versions_ | std::views::keys);
+    return {};
+  }
+  CAIRN_TRY(const LibraryTexts present, fetch_function_libraries(target_));
+  for (const auto& [name, text] : present) {
+    if (!library_versions_.contains(name)) continue;
+    if (library_versions_.at(name).contains(hash64(text))) {
+      plan_.replaceable_libraries.insert(name);
+    } else if (choices_.existing_libraries == Existing::kSkip && plan_.commands == 0) {
+      warn("another library of the same name is kept: " + name);
+      plan_.libraries.erase(name);
+    } else {
+      return unsupported_import_error(
+          fmt::format("another library {} {}", quote_and_truncate_name(name),
+                      plan_.commands == 0 ? kExistsAdvice : "exists in the cluster. --existing replace overwrites it"));
+    }
+  }
+  return {};
 }
 
 }  // namespace cairn::server::transfer

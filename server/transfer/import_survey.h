@@ -9,6 +9,7 @@
 #include "base/clock.h"
 #include "server/transfer/emptied_documents.h"
 #include "server/transfer/left_out.h"
+#include "server/transfer/library_texts.h"
 #include "server/transfer/prefix_rules.h"
 #include "server/transfer/replay_action.h"
 #include "server/transfer/target.h"
@@ -22,7 +23,7 @@ enum class Existing : uint8_t { kFail, kSkip, kReplace };
 struct Choices {
   // Maps a database of the source to one of the cluster. A database that is not listed keeps its number.
   std::map<uint64_t, uint64_t> databases = {};
-  Existing existing = Existing::kFail;
+  Existing existing = Existing::kFail, existing_libraries = Existing::kFail;
   bool skip_unsupported = false;
   std::function<void(const std::string&)> warn = {};  // See Plan::warn.
   bool only_compares = false;                         // Nothing is written, so a keyspace may be eventually consistent.
@@ -46,8 +47,9 @@ struct Plan {
   // They are written before the entries. A large stream that is not listed gets rdb::stream_metadata_restore_payloads()
   // after its entries.
   std::map<uint64_t, std::string> groups;
-  // Maps the name of each function library to its source text.
-  std::map<std::string, std::string> libraries;
+  LibraryTexts libraries;  // The function libraries that the source has before its first command.
+  // The libraries of the cluster that the source's commands may replace and delete.
+  LibraryNames replaceable_libraries;
   std::vector<std::string> scripts;
   // The numbers of keys that are to be written, and of keys that have expired already.
   uint64_t keys = 0, due = 0;
@@ -88,9 +90,6 @@ inline constexpr std::string_view kUnfinished = "253402300799958";
 bool expiry_reply_means_key_exists(std::string_view expiry);
 inline bool is_due(uint64_t expire_ms, const Clock& clock) { return expire_ms != 0 && expire_ms <= clock.wall_ms(); }
 
-// Returns the function libraries of the cluster: each name with its source text.
-Result<std::map<std::string, std::string>> fetch_function_libraries(Target& target);
-Result<std::map<std::string, std::string>> parse_function_dump(std::string_view dump);  // Returns the same form.
 // Fails if a keyspace of the plan evicts keys. It could evict a large key between two of its pieces.
 Result<void> check_target_eviction_disabled(Target& target, const Plan& plan);
 
@@ -133,6 +132,7 @@ class ImportSurvey final : public Sink {
   Result<void> check_rule_keys_are_colocated(const Command& rule);
   Result<void> check_key_absent_in_target(const Key& key);
   Result<void> fetch_prefix_rules();
+  Result<void> check_libraries_absent_in_target();
   Result<void> check_key_against_prefix_rules(const Key& key);
 
   Target& target_;
@@ -140,6 +140,8 @@ class ImportSurvey final : public Sink {
   const Choices& choices_;
   const Clock& clock_;
   Plan plan_;
+  // Maps the name of a library to a hash of each text that the source has for it, at any time.
+  std::map<std::string, std::set<uint64_t>> library_versions_;
   // Maps a keyspace to the first key that a prefix rule sends there, for use in an error.
   std::map<uint64_t, std::string> diverted_;
   std::set<uint64_t>

@@ -67,7 +67,7 @@ InfoSections LoadingSink::info_sections(Argv /*wanted*/) const {
 LoadingSession::LoadingSession(uint64_t id, CommandSink& sink, const SessionOptions& options)
     : session_(id, sink, options),
       parser_(non_consuming_limits(options.limits.parser)),
-      has_users_(can_judge_admin_commands(sink)) {}
+      can_judge_admin_(can_judge_admin_commands(sink)) {}
 
 void LoadingSession::run_or_hold_client_input(std::string_view bytes) {
   input_ += bytes;
@@ -102,7 +102,7 @@ void LoadingSession::run_or_refuse_command(std::string_view command) {
   const bool as_it_is = valid && transaction.open() &&
                         (spec->session == SessionCommand::kWatch || spec->session == SessionCommand::kWith);
   // Without the users, the node cannot tell whether the client may read its configuration or end other connections.
-  const bool allowed = valid && is_allowed_while_loading(asked) && (has_users_ || (asked.flags() & kAdmin) == 0);
+  const bool allowed = valid && is_allowed_while_loading(asked) && (can_judge_admin_ || (asked.flags() & kAdmin) == 0);
   const bool refused = valid && !as_it_is && session_.login().authenticated() && !allowed;
   forward_to_inner_session(refused ? kAnyCommand : command);
   if (transaction.commands().size() > queued_.size()) {

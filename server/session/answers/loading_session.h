@@ -90,7 +90,7 @@ class LoadingSession {
 
   Session session_;
   RequestParser parser_;
-  const bool has_users_;  // The node had a copy of the users when it started.
+  const bool can_judge_admin_;  // If not, admin commands get LOADING.
   std::string input_, output_;
   bool waits_ = false;      // The next command is too large, or only the Session that takes over can answer it.
   Session::Queued queued_;  // The commands since MULTI. `session_` has queued stand-ins for most of them.

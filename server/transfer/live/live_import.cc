@@ -38,16 +38,16 @@ bool is_slot_flush_command(const Command& command) {
 class ShardFeed final : private Sink {
  public:
   ShardFeed(const LiveJob& job, ImportProgress& following, const SourceShard& shard, ReplicationSpool& spool,
-            LibraryNames& libraries)
+            CodeReplay& code)
       : job_(job),
         following_(following),
         whole_source_(shard.slots.all()),
         addresses_(shard.addresses),
         spool_(spool),
         left_out_(spool.rewind_to_checkpoint()),
-        libraries_(libraries),
+        code_(code),
         survey_(job.target, job.facts, job.choices, job.clock),
-        replay_(job.target, following, survey_.plan(), left_out_, libraries_, shard.slots, spool.refused_writes()),
+        replay_(job.target, following, survey_.plan(), left_out_, code_, shard.slots, spool.refused_writes()),
         link_(job.source, shard.addresses, spool, job.clock) {}
 
   // An import that resumes no longer has the full copy, which states the version too.
@@ -66,19 +66,18 @@ class ShardFeed final : private Sink {
   Result<void> apply_copy() {
     const Plan& plan = survey_.plan();
     if (spool_.state().applied.offset != 0) return {};
+    CAIRN_TRY_VOID(code_.claim(plan.libraries));
     CAIRN_TRY_VOID(ClusterSink(job_.target, plan, Existing::kReplace, job_.clock, "").load_scripts_and_functions());
     CAIRN_TRY_VOID(read_copy(replay_));
     CAIRN_TRY_VOID(job_.target.wait_for_all_replies());
     spool_.set_applied_position({spool_.state().copy_bytes, plan.selected});
     job_.tell(fmt::format("imported {} keys", plan.keys + plan.due));
     left_out_ = plan.left_out_keys;
-    libraries_.insert_range(plan.libraries | std::views::keys);
     return checkpoint();
   }
 
-  Result<void> checkpoint() {
-    return spool_.save_checkpoint_and_trim(left_out_, libraries_);
-  }  // Requires: settle() has followed send_some().
+  // Requires: settle() has followed send_some().
+  Result<void> checkpoint() { return spool_.save_checkpoint_and_trim(left_out_); }
   const LeftOutKeys& left_out() const { return left_out_; }
 
   // True: it has sent something. When the cluster has answered, call settle().
@@ -155,7 +154,7 @@ class ShardFeed final : private Sink {
   std::optional<SourceClient> asked_;  // The connection for COMMAND GETKEYS, once one was needed.
   ReplicationSpool& spool_;
   LeftOutKeys left_out_;  // The keys that are left out, as of the last command sent.
-  LibraryNames& libraries_;
+  CodeReplay& code_;
   size_t reasons_told_ = 0;
   ImportSurvey survey_;
   Replay replay_;
@@ -182,21 +181,20 @@ class LiveImport {
     CAIRN_TRY(ImportProgress following, ImportProgress::resume_or_prepare_import(job_.target, name()));
     CAIRN_TRY_VOID(following.flush_databases_at_position({}, 1));  // Completes a restart that was interrupted.
     CAIRN_TRY_VOID(check_databases(following));
-    if (following.resumes()) {
-      for (const auto& spool : spools_) libraries_.insert_range(spool->libraries_at_checkpoint());
-    }
+    CodeReplay code(job_.target, following.resumes() ? spools_[0]->libraries() : LibraryNames(),
+                    std::bind_front(&ReplicationSpool::persist_libraries, spools_[0].get()));
     bool fits = true;
     for (size_t i = 0; i < shards_.size(); ++i) fits = fits && can_resume_spool(following, i);
     std::string why = fits || !following.resumes() ? "" : "the spool does not fit the source's slots or the options";
     for (;; fits = false) {
       if (!why.empty()) {
         job_.tell(why + ". The import empties its keyspaces, and begins again with a full copy");
-        CAIRN_TRY_VOID(delete_libraries(job_.target, libraries_));
+        CAIRN_TRY_VOID(code.delete_all());
         CAIRN_TRY_VOID(following.flush_and_restart_import());
       }
       for (size_t i = 0; !fits && i < shards_.size(); ++i)
         CAIRN_TRY_VOID(spools_[i]->truncate_for_new_run(spool_run_id(following, i)));
-      const Result<void> done = follow_past_refusals(following);
+      const Result<void> done = follow_past_refusals(following, code);
       if (done) break;
       if (done.error().code != ErrorCode::kNotFound) return done.error();
       why = done.error().message;
@@ -265,9 +263,9 @@ class LiveImport {
   }
 
   // The words of a command do not always tell that the cluster will refuse it: an APPEND may make a string too long.
-  Result<void> follow_past_refusals(ImportProgress& following) {
+  Result<void> follow_past_refusals(ImportProgress& following, CodeReplay& code) {
     for (;; following.drain_writes_and_reset_tracking()) {
-      Result<void> done = follow(following);
+      Result<void> done = follow(following, code);
       const std::optional<WriteId> refused = following.refused();
       if (done || !refused || refused->position < kCommandPositions) return done;
       const auto shard =
@@ -290,10 +288,9 @@ class LiveImport {
     }
   }
 
-  Result<void> follow(ImportProgress& following) {
+  Result<void> follow(ImportProgress& following, CodeReplay& code) {
     std::deque<ShardFeed> feeds;
-    for (size_t i = 0; i < shards_.size(); ++i)
-      feeds.emplace_back(job_, following, shards_[i], *spools_[i], libraries_);
+    for (size_t i = 0; i < shards_.size(); ++i) feeds.emplace_back(job_, following, shards_[i], *spools_[i], code);
     for (ShardFeed& feed : feeds) feed.take_version(version_);
     for (ShardFeed& feed : feeds) CAIRN_TRY_VOID(feed.check_copy());
     for (ShardFeed& feed : feeds) CAIRN_TRY_VOID(feed.apply_copy());
@@ -398,8 +395,7 @@ class LiveImport {
   const std::optional<uint64_t> pause_s_;
   SourcePause& pause_;
   const std::function<void(Lag)>& show_;
-  LeftOutKeys left_out_;    // The left-out keys of all shards, once they have caught up.
-  LibraryNames libraries_;  // The cluster has these from the source.
+  LeftOutKeys left_out_;  // The left-out keys of all shards, once they have caught up.
   std::vector<SourceShard> shards_;
   std::string version_;
   std::vector<std::unique_ptr<ReplicationSpool>> spools_;  // by shard

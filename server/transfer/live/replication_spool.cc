@@ -30,12 +30,12 @@ Result<std::unique_ptr<ReplicationSpool>> ReplicationSpool::open(const std::stri
   if (::flock(fd, LOCK_EX | LOCK_NB) != 0)
     return Error{ErrorCode::kInUse, path + ": another import uses this spool. Stop it, or name another with --spool"};
   spool->size_ = static_cast<uint64_t>(::lseek(fd, 0, SEEK_END));
-  // After a loss of power the end of the commands may be missing. Then only the name of the import is of use.
+  // After a loss of power the end of the commands may be missing. Then only the name of the import and its libraries
+  // are of use.
   if (!spool->load_state_file()) {
     spool->state_ = State{spool->state_.run + "!"};
     spool->checkpoint_ = {};
     spool->left_out_.clear();
-    spool->libraries_.clear();
   }
   return spool;
 }
@@ -110,12 +110,11 @@ void ReplicationSpool::set_applied_position(CommandsRead applied) {
   state_.applied = applied;
 }
 
-Result<void> ReplicationSpool::save_checkpoint_and_trim(const LeftOutKeys& left_out, const LibraryNames& libraries) {
+Result<void> ReplicationSpool::save_checkpoint_and_trim(const LeftOutKeys& left_out) {
   {
     const std::lock_guard lock(mutex_);
     checkpoint_ = state_.applied;
     left_out_ = left_out.encode();
-    libraries_ = libraries;
     refused_.erase(refused_.begin(), refused_.lower_bound({kCommandPositions + checkpoint_.offset}));
   }
   return save_state_file();
@@ -127,7 +126,15 @@ LeftOutKeys ReplicationSpool::rewind_to_checkpoint() {
   return LeftOutKeys::decode(left_out_).value_or(LeftOutKeys());
 }
 
-LibraryNames ReplicationSpool::libraries_at_checkpoint() const {
+Result<void> ReplicationSpool::persist_libraries(const LibraryNames& libraries) {
+  {
+    const std::lock_guard lock(mutex_);
+    libraries_ = libraries;
+  }
+  return save_state_file();
+}
+
+LibraryNames ReplicationSpool::libraries() const {
   const std::lock_guard lock(mutex_);
   return libraries_;
 }

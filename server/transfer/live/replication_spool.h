@@ -8,7 +8,7 @@
 
 #include "server/transfer/aof_source.h"
 #include "server/transfer/left_out.h"
-#include "server/transfer/replay/code_replay.h"
+#include "server/transfer/library_texts.h"
 #include "server/transfer/replay/import_progress.h"
 
 namespace cairn::server::transfer {
@@ -52,11 +52,13 @@ class ReplicationSpool {
   // Changes only the state in memory; save_checkpoint_and_trim() saves it.
   void set_applied_position(CommandsRead applied);
 
-  // Saves how far the spool is applied, and frees the disk space below that point. `left_out` and `libraries` must be
-  // those of that point. An interrupted import resumes there.
-  Result<void> save_checkpoint_and_trim(const LeftOutKeys& left_out, const LibraryNames& libraries);
+  // Saves how far the spool is applied, and frees the disk space below that point. `left_out` must be the keys of that
+  // point. An interrupted import resumes there.
+  Result<void> save_checkpoint_and_trim(const LeftOutKeys& left_out);
   LeftOutKeys rewind_to_checkpoint();
-  LibraryNames libraries_at_checkpoint() const;
+  // The first shard's spool records which libraries the cluster has from the source.
+  Result<void> persist_libraries(const LibraryNames& libraries);
+  LibraryNames libraries() const;
   // Records on disk that the cluster has refused a write, before the import acts on that. So every replay from the
   // checkpoint leaves out the same keys as the first one did.
   Result<void> persist_refused_write(WriteId write);

@@ -99,7 +99,7 @@ Result<void> Replay::replay_command(const Command& command, const ReplayAction& 
     }
     case ReplayAction::Kind::kIndex: return replay_index_command(command, position);
     case ReplayAction::Kind::kNothing: break;
-    case ReplayAction::Kind::kCode: return replay_code_command(target_, command, libraries_);
+    case ReplayAction::Kind::kCode: return code_.replay_command(command);
     case ReplayAction::Kind::kFlushAll:
       left_out_.clear_database_or_all({});
       return following_.flush_databases_at_position({}, position);

@@ -21,15 +21,15 @@ inline constexpr std::string_view kSlotHasMoved =
 // the beginning, or give the positions itself through replay_command().
 class Replay final : public Sink {
  public:
-  // The commands keep `left_out` and the source's `libraries` current. `slots` are those that the source may write.
+  // The commands keep `left_out` current. `slots` are those that the source may write.
   // The cluster has refused the writes in `refused` before, so their keys are left out.
-  Replay(Target& target, ImportProgress& following, const Plan& plan, LeftOutKeys& left_out, LibraryNames& libraries,
+  Replay(Target& target, ImportProgress& following, const Plan& plan, LeftOutKeys& left_out, CodeReplay& code,
          const Slots& slots = Slots().set(), std::set<WriteId> refused = {})
       : target_(target),
         following_(following),
         plan_(plan),
         left_out_(left_out),
-        libraries_(libraries),
+        code_(code),
         slots_(slots),
         refused_(std::move(refused)) {}
 
@@ -63,7 +63,7 @@ class Replay final : public Sink {
   ImportProgress& following_;
   const Plan& plan_;
   LeftOutKeys& left_out_;
-  LibraryNames& libraries_;
+  CodeReplay& code_;
   const Slots slots_;
   const std::set<WriteId> refused_;
   // Maps each database of the source to its database in the cluster, after the SWAPDBs so far.

@@ -316,6 +316,50 @@ def own_libraries_stay(workspace):
         expect_libraries("reused")
 
 
+def library_names_collide(workspace):
+    """An import refuses to replace a library of the cluster, but it replaces its own, also when it resumes."""
+    node = Cluster(workspace.path, 1, FEW_RANGES).start().nodes[0]
+
+    def load(name, result):
+        return "FUNCTION", "LOAD", "REPLACE", "#!lua name=%s\nredis.register_function('%s', function() return %d end)" % (name, name, result)
+
+    with redis(workspace, "--appendonly", "yes") as old, node.client_connection() as new:
+        def expect_refusal(importer, name):
+            expect(importer.wait(60) != 0 and "another library '%s'" % name in said(workspace), said(workspace))
+            expect(new("FCALL", name, 0) == 1, "the import has replaced %s" % name)
+            run_all(new, [("FUNCTION", "DELETE", name)])
+
+        run_all(new, [load("copied", 1), load("followed", 1)])
+        run_all(old, [load("copied", 2), load("copied", 3), ("SET", "k", 1), ("PING",)])
+        files = Path(old("CONFIG", "GET", "dir")[1].decode(), "appendonlydir")
+        for options in (), ("--existing", "skip"):
+            output = cairnd("import", to(node), files, *options, code=1)
+            expect("another library 'copied'" in output and new("FCALL", "copied", 0) == 1 and new("DBSIZE") == 0, output)
+        cairnd("import", to(node), files, "--existing", "replace")
+        expect(new("FCALL", "copied", 0) == 3, "--existing replace has kept the library")
+
+        run_all(new, [("FLUSHALL",), load("copied", 1)])
+        with following(workspace, old, to(node)) as importer:
+            try:
+                expect_refusal(importer, "copied")
+            finally:
+                importer.kill()
+        with following(workspace, old, to(node)) as importer:
+            try:
+                caught_up(workspace, old)
+                run_all(old, [load("changing", 2), load("changing", 3), load("followed", 2)])
+                expect_refusal(importer, "followed")
+            finally:
+                importer.kill()
+        with following(workspace, old, to(node)) as importer:
+            try:
+                caught_up(workspace, old)
+            finally:
+                importer.kill()
+        results = [new("FCALL", name, 0) for name in ("copied", "changing", "followed")]
+        expect(results == [3, 3, 2], "the functions return %s" % results)
+
+
 def beginning_again(workspace):
     """A live import starts over after SWAPDB or a lost backlog, and reaches equal contents."""
     node = Cluster(workspace.path, 1, FEW_RANGES).start().nodes[0]
@@ -453,6 +497,7 @@ def main():
     runner.check("following_keyspace", followed_keyspace)
     runner.check("following_kills", lambda workspace: live_under_kills(workspace, ("importer", "link", "split", "importer", "leader")))
     runner.check("following_own_libraries_stay", own_libraries_stay)
+    runner.check("following_library_names_collide", library_names_collide)
     runner.check("following_beginning_again", beginning_again)
     runner.check("following_recipes", recipes)
     if runner.arguments.full:

@@ -1,0 +1,20 @@
+// Reads function libraries from the cluster, and from the commands of a source.
+#pragma once
+
+#include <map>
+#include <set>
+#include <span>
+#include <string>
+
+#include "server/transfer/target.h"
+
+namespace cairn::server::transfer {
+
+using LibraryNames = std::set<std::string>;
+using LibraryTexts = std::map<std::string, std::string>;  // Maps the name of each library to its source text.
+
+Result<LibraryTexts> fetch_function_libraries(Target& target);
+// Returns what a FUNCTION LOAD or FUNCTION RESTORE brings, and nothing for the other FUNCTION and SCRIPT commands.
+Result<LibraryTexts> libraries_loaded_by(std::span<const std::string> words);
+
+}  // namespace cairn::server::transfer
