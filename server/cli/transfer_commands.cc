@@ -184,16 +184,18 @@ Result<transfer::ImportProgress> open_resumable_file_import(Transfer& job) {
             transfer::ImportProgress::resume_or_prepare_import(
                 job.target, fmt::format("file{:016x}", hash64(facts, job.plan.digest))));
   for (const auto& [from, to] : job.plan.databases) CAIRN_TRY_VOID(following.check_database_empty_and_unclaimed(to));
+  if (!following.resumes() && !job.plan.changed_library.empty())
+    return transfer::library_exists_error(job.plan.changed_library);
   return following;
 }
 
 Result<void> replay_file_into_cluster(Transfer& job, transfer::ImportProgress& progress,
                                       transfer::LeftOutKeys& left_out) {
   for (const auto& [from, to] : job.plan.databases) CAIRN_TRY_VOID(progress.attach_database(to));
-  transfer::CodeReplay code(job.target, job.plan.replaceable_libraries);
-  CAIRN_TRY_VOID(code.claim(job.plan.libraries));
-  CAIRN_TRY_VOID(
-      transfer::ClusterSink(job.target, job.plan, Existing::kReplace, job.clock, "").load_scripts_and_functions());
+  transfer::LibraryHashes replaceable = job.plan.replaced_libraries;
+  if (progress.resumes()) replaceable.insert_range(job.plan.known_libraries);
+  transfer::CodeReplay code(job.target, std::move(replaceable));
+  CAIRN_TRY_VOID(code.load_libraries_and_scripts(job.plan));
   transfer::Replay replay(job.target, progress, job.plan, left_out, code);
   CAIRN_TRY_VOID(job.pass("importing", replay));
   CAIRN_TRY_VOID(progress.check_databases_still_attached());
@@ -282,6 +284,10 @@ Result<void> check_file_can_be_imported(Transfer& job, Existing existing, bool i
   return job.check(existing);
 }
 
+Result<void> load_code_of_file(Transfer& job) {
+  return transfer::CodeReplay(job.target, job.plan.replaced_libraries).load_libraries_and_scripts(job.plan);
+}
+
 // Functions are not undone, so they come last.
 Result<void> load_file_or_undo(Transfer& job, Existing existing, transfer::ClusterSink& sink) {
   transfer::FileImport import(job.target, job.plan, existing, job.clock);
@@ -291,7 +297,7 @@ Result<void> load_file_or_undo(Transfer& job, Existing existing, transfer::Clust
   });
   Result<void> done = import.begin([&](transfer::Sink& log) { return job.pass("saving the old keys", log); });
   if (done) done = job.pass("importing", sink);
-  if (done) done = sink.load_scripts_and_functions();
+  if (done) done = load_code_of_file(job);
   if (done) {
     done = import.commit();
     return done ? done
@@ -307,7 +313,7 @@ Result<void> load_file_or_undo(Transfer& job, Existing existing, transfer::Clust
 Result<void> write_file_without_undo(Transfer& job, Existing existing, transfer::ClusterSink& sink) {
   const std::string_view advice = existing == Existing::kFail ? kGoOnBySkipping : kGoOnAsBefore;
   const SigintMessage notice(advice);
-  Result<void> done = sink.load_scripts_and_functions();
+  Result<void> done = load_code_of_file(job);
   if (done) done = job.pass("importing", sink);
   return done ? done : error_with_advice(done.error(), advice);
 }

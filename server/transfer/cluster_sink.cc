@@ -86,18 +86,6 @@ std::vector<std::string> make_json_finalize_command(const Piece& last, std::stri
           "ABSTTL",  "REPLACE"};
 }
 
-Result<void> ClusterSink::load_scripts_and_functions() {
-  const auto load = [&](std::initializer_list<std::string_view> words, const std::string& what) -> Result<void> {
-    CAIRN_TRY(const std::string reply, target_.send_and_await_reply(0, words));
-    return reply.starts_with('-') ? with_context(flatten_reply(reply).error(), what) : Result<void>();
-  };
-  for (const auto& [name, text] : plan_.libraries)
-    CAIRN_TRY_VOID(load({"FUNCTION", "LOAD", "REPLACE", text}, "library " + name));
-  for (const std::string& text : plan_.scripts)
-    CAIRN_TRY_VOID(load({"SCRIPT", "LOAD", text}, "script " + quote_and_truncate_name(text)));
-  return {};
-}
-
 Result<void> ClusterSink::take_key_piece(const Piece& piece) {
   const uint64_t* database = plan_.target_database_for(piece.key);
   if (database == nullptr) return {};

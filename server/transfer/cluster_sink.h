@@ -29,7 +29,6 @@ class ClusterSink final : public Sink {
   ClusterSink(Target& target, const Plan& plan, Existing existing, const Clock& clock, std::string run)
       : target_(target), plan_(plan), existing_(existing), clock_(clock), run_(std::move(run)) {}
 
-  Result<void> load_scripts_and_functions();
   Result<void> take_key_piece(const Piece& piece) override;
   Result<void> take_definition(const Command& definition) override;
   const Counts& counts() const {

@@ -2,8 +2,6 @@
 
 #include <fmt/format.h>
 
-#include <ranges>
-
 #include "base/ascii.h"
 #include "base/checksum.h"
 #include "server/commands/command.h"
@@ -129,6 +127,11 @@ Result<void> check_target_eviction_disabled(Target& target, const Plan& plan) {
                                                 number)};
   }
   return {};
+}
+
+Error library_exists_error(const std::string& name) {
+  return unsupported_import_error(fmt::format(
+      "another library {} exists in the cluster. --existing replace overwrites it", quote_and_truncate_name(name)));
 }
 
 Result<void> ImportSurvey::take_key_piece(const Piece& piece) {
@@ -352,22 +355,21 @@ Result<Plan> ImportSurvey::validate_and_take_plan() {
 // A library with one of the source's texts is no obstacle, because an earlier run of the import may have loaded it.
 Result<void> ImportSurvey::check_libraries_absent_in_target() {
   if (library_versions_.empty() || choices_.only_compares) return {};
-  if (choices_.existing_libraries == Existing::kReplace) {
-    plan_.replaceable_libraries.insert_range(library_versions_ | std::views::keys);
-    return {};
-  }
   CAIRN_TRY(const LibraryTexts present, fetch_function_libraries(target_));
   for (const auto& [name, text] : present) {
     if (!library_versions_.contains(name)) continue;
-    if (library_versions_.at(name).contains(hash64(text))) {
-      plan_.replaceable_libraries.insert(name);
+    if (choices_.existing_libraries == Existing::kReplace) {
+      plan_.replaced_libraries.insert(hash64(text));
+    } else if (library_versions_.at(name).contains(hash64(text))) {
+      plan_.known_libraries.insert(hash64(text));
+      if (library_versions_.at(name).size() > 1) plan_.changed_library = name;
     } else if (choices_.existing_libraries == Existing::kSkip && plan_.commands == 0) {
       warn("another library of the same name is kept: " + name);
       plan_.libraries.erase(name);
     } else {
+      if (plan_.commands != 0) return library_exists_error(name);
       return unsupported_import_error(
-          fmt::format("another library {} {}", quote_and_truncate_name(name),
-                      plan_.commands == 0 ? kExistsAdvice : "exists in the cluster. --existing replace overwrites it"));
+          fmt::format("another library {} {}", quote_and_truncate_name(name), kExistsAdvice));
     }
   }
   return {};

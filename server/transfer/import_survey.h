@@ -47,9 +47,12 @@ struct Plan {
   // They are written before the entries. A large stream that is not listed gets rdb::stream_metadata_restore_payloads()
   // after its entries.
   std::map<uint64_t, std::string> groups;
-  LibraryTexts libraries;  // The function libraries that the source has before its first command.
-  // The libraries of the cluster that the source's commands may replace and delete.
-  LibraryNames replaceable_libraries;
+  LibraryTexts libraries;            // The function libraries that the source has before its first command.
+  LibraryHashes replaced_libraries;  // The libraries of the cluster that the operator lets the source replace.
+  // The libraries of the cluster that have one of the texts that the source has for them. If the import resumes,
+  // it has loaded them itself.
+  LibraryHashes known_libraries;
+  std::string changed_library;  // One of those for which the source has another text too, or empty.
   std::vector<std::string> scripts;
   // The numbers of keys that are to be written, and of keys that have expired already.
   uint64_t keys = 0, due = 0;
@@ -90,6 +93,7 @@ inline constexpr std::string_view kUnfinished = "253402300799958";
 bool expiry_reply_means_key_exists(std::string_view expiry);
 inline bool is_due(uint64_t expire_ms, const Clock& clock) { return expire_ms != 0 && expire_ms <= clock.wall_ms(); }
 
+Error library_exists_error(const std::string& name);  // For a file with commands, which cannot skip a library.
 // Fails if a keyspace of the plan evicts keys. It could evict a large key between two of its pieces.
 Result<void> check_target_eviction_disabled(Target& target, const Plan& plan);
 
@@ -141,7 +145,7 @@ class ImportSurvey final : public Sink {
   const Clock& clock_;
   Plan plan_;
   // Maps the name of a library to a hash of each text that the source has for it, at any time.
-  std::map<std::string, std::set<uint64_t>> library_versions_;
+  std::map<std::string, LibraryHashes> library_versions_;
   // Maps a keyspace to the first key that a prefix rule sends there, for use in an error.
   std::map<uint64_t, std::string> diverted_;
   std::set<uint64_t>

@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+
 #include "base/ascii.h"
 #include "server/commands/dump/rdb_value.h"
 #include "server/commands/scripting/function_libraries.h"
@@ -43,6 +45,13 @@ Result<LibraryTexts> libraries_loaded_by(std::span<const std::string> words) {
   // Before its release, Redis 7.0 named the engine and the library in the command.
   const std::string shebang = words.size() > 4 ? fmt::format("#!{} name={}\n", words[2], words[3]) : "";
   return name_libraries({shebang + words.back()});
+}
+
+bool share_a_function_name(std::string_view text, std::string_view other_text) {
+  const auto one = lua::load_library_for_validation(text), other = lua::load_library_for_validation(other_text);
+  return one && other && std::ranges::any_of(one->functions, [&](const lua::Function& function) {
+           return std::ranges::contains(other->functions, function.name, &lua::Function::name);
+         });
 }
 
 }  // namespace cairn::server::transfer

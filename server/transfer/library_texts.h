@@ -10,11 +10,12 @@
 
 namespace cairn::server::transfer {
 
-using LibraryNames = std::set<std::string>;
 using LibraryTexts = std::map<std::string, std::string>;  // Maps the name of each library to its source text.
+using LibraryHashes = std::set<uint64_t>;                 // The hash64() of each text, whose first line has the name.
 
 Result<LibraryTexts> fetch_function_libraries(Target& target);
 // Returns what a FUNCTION LOAD or FUNCTION RESTORE brings, and nothing for the other FUNCTION and SCRIPT commands.
 Result<LibraryTexts> libraries_loaded_by(std::span<const std::string> words);
+bool share_a_function_name(std::string_view text, std::string_view other_text);
 
 }  // namespace cairn::server::transfer

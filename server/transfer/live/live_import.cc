@@ -10,10 +10,10 @@
 
 #include "base/checksum.h"
 #include "server/commands/command.h"
-#include "server/transfer/cluster_sink.h"
 #include "server/transfer/live/source_replication_link.h"
 #include "server/transfer/live/source_sentinels.h"
 #include "server/transfer/rdb_source.h"
+#include "server/transfer/replay/replay.h"
 
 namespace cairn::server::transfer {
 namespace {
@@ -66,8 +66,7 @@ class ShardFeed final : private Sink {
   Result<void> apply_copy() {
     const Plan& plan = survey_.plan();
     if (spool_.state().applied.offset != 0) return {};
-    CAIRN_TRY_VOID(code_.claim(plan.libraries));
-    CAIRN_TRY_VOID(ClusterSink(job_.target, plan, Existing::kReplace, job_.clock, "").load_scripts_and_functions());
+    CAIRN_TRY_VOID(code_.load_libraries_and_scripts(plan));
     CAIRN_TRY_VOID(read_copy(replay_));
     CAIRN_TRY_VOID(job_.target.wait_for_all_replies());
     spool_.set_applied_position({spool_.state().copy_bytes, plan.selected});
@@ -181,15 +180,15 @@ class LiveImport {
     CAIRN_TRY(ImportProgress following, ImportProgress::resume_or_prepare_import(job_.target, name()));
     CAIRN_TRY_VOID(following.flush_databases_at_position({}, 1));  // Completes a restart that was interrupted.
     CAIRN_TRY_VOID(check_databases(following));
-    CodeReplay code(job_.target, following.resumes() ? spools_[0]->libraries() : LibraryNames(),
+    CodeReplay code(job_.target, spools_[0]->libraries(),
                     std::bind_front(&ReplicationSpool::persist_libraries, spools_[0].get()));
     bool fits = true;
     for (size_t i = 0; i < shards_.size(); ++i) fits = fits && can_resume_spool(following, i);
     std::string why = fits || !following.resumes() ? "" : "the spool does not fit the source's slots or the options";
     for (;; fits = false) {
+      if (!fits) CAIRN_TRY_VOID(code.delete_libraries());
       if (!why.empty()) {
         job_.tell(why + ". The import empties its keyspaces, and begins again with a full copy");
-        CAIRN_TRY_VOID(code.delete_all());
         CAIRN_TRY_VOID(following.flush_and_restart_import());
       }
       for (size_t i = 0; !fits && i < shards_.size(); ++i)

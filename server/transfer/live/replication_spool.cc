@@ -44,10 +44,13 @@ bool ReplicationSpool::load_state_file() {
   std::ifstream file(path_ + ".state", std::ios::binary);
   std::string line;
   std::getline(file, line);
-  std::istringstream words(line);
+  const size_t end = std::min(line.find('|'), line.size());  // The history before it may be empty.
+  std::istringstream words(line.substr(0, end));
   words >> state_.run >> state_.copy_bytes >> state_.source_offset >> checkpoint_.offset >> checkpoint_.database >>
       state_.history;
-  libraries_.insert_range(std::views::istream<std::string>(words));
+  std::istringstream hashes(line.substr(end));
+  hashes.ignore();
+  libraries_.insert_range(std::views::istream<uint64_t>(hashes));
   state_.applied = checkpoint_;
   const std::string rest(std::istreambuf_iterator<char>(file), {});
   Decoder in(rest);
@@ -70,7 +73,6 @@ Result<void> ReplicationSpool::truncate_for_new_run(const std::string& run_id) {
     state_ = {run_id};
     checkpoint_ = {};
     left_out_.clear();
-    libraries_.clear();
     refused_.clear();
   }
   CAIRN_TRY_VOID(save_state_file());
@@ -126,7 +128,7 @@ LeftOutKeys ReplicationSpool::rewind_to_checkpoint() {
   return LeftOutKeys::decode(left_out_).value_or(LeftOutKeys());
 }
 
-Result<void> ReplicationSpool::persist_libraries(const LibraryNames& libraries) {
+Result<void> ReplicationSpool::persist_libraries(const LibraryHashes& libraries) {
   {
     const std::lock_guard lock(mutex_);
     libraries_ = libraries;
@@ -134,7 +136,7 @@ Result<void> ReplicationSpool::persist_libraries(const LibraryNames& libraries) 
   return save_state_file();
 }
 
-LibraryNames ReplicationSpool::libraries() const {
+LibraryHashes ReplicationSpool::libraries() const {
   const std::lock_guard lock(mutex_);
   return libraries_;
 }
@@ -155,7 +157,7 @@ std::set<WriteId> ReplicationSpool::refused_writes() const {
 Result<void> ReplicationSpool::save_state_file() {
   const std::lock_guard lock(mutex_);
   const std::string path = path_ + ".state", next = path + ".new";
-  std::string text = fmt::format("{} {} {} {} {} {} {}\n", state_.run, state_.copy_bytes, state_.source_offset,
+  std::string text = fmt::format("{} {} {} {} {} {} |{}\n", state_.run, state_.copy_bytes, state_.source_offset,
                                  checkpoint_.offset, checkpoint_.database, state_.history, fmt::join(libraries_, " "));
   put_varint(text, refused_.size());
   for (const auto& [position, slot] : refused_) {

@@ -57,8 +57,8 @@ class ReplicationSpool {
   Result<void> save_checkpoint_and_trim(const LeftOutKeys& left_out);
   LeftOutKeys rewind_to_checkpoint();
   // The first shard's spool records which libraries the cluster has from the source.
-  Result<void> persist_libraries(const LibraryNames& libraries);
-  LibraryNames libraries() const;
+  Result<void> persist_libraries(const LibraryHashes& libraries);
+  LibraryHashes libraries() const;
   // Records on disk that the cluster has refused a write, before the import acts on that. So every replay from the
   // checkpoint leaves out the same keys as the first one did.
   Result<void> persist_refused_write(WriteId write);
@@ -79,7 +79,7 @@ class ReplicationSpool {
   State state_;
   CommandsRead checkpoint_;
   std::string left_out_;  // These are the encoded LeftOutKeys at the checkpoint.
-  LibraryNames libraries_;
+  LibraryHashes libraries_;
   std::set<WriteId> refused_;
 };
 

@@ -2,11 +2,19 @@
 
 #include <fmt/format.h>
 
-#include <ranges>
-
+#include "base/checksum.h"
 #include "server/resp/error_texts.h"
 
 namespace cairn::server::transfer {
+
+Result<void> CodeReplay::load_libraries_and_scripts(const Plan& plan) {
+  CAIRN_TRY_VOID(load_libraries(plan.libraries));
+  for (const std::string& text : plan.scripts) {
+    const Result<void> done = send({"SCRIPT", "LOAD", text});
+    if (!done) return with_context(done.error(), "script " + quote_and_truncate_name(text));
+  }
+  return {};
+}
 
 Result<void> CodeReplay::replay_command(const Command& command) {
   const Result<void> done = replay_words(command.words);
@@ -16,45 +24,68 @@ Result<void> CodeReplay::replay_command(const Command& command) {
 Result<void> CodeReplay::replay_words(const std::vector<std::string>& words) {
   const auto is = [&](size_t at, std::string_view word) { return equals_ignoring_case(words[at], word); };
   if (!is(0, "FUNCTION")) return send(words);
-  if (is(1, "FLUSH")) return delete_all();
-  if (is(1, "DELETE")) return delete_library(words[2]);
+  if (is(1, "FLUSH")) return delete_libraries();
+  if (is(1, "DELETE")) return delete_libraries(words[2]);
   CAIRN_TRY(const LibraryTexts libraries, libraries_loaded_by(words));
-  if (is(1, "RESTORE") && is(words.size() - 1, "FLUSH")) CAIRN_TRY_VOID(delete_all());
-  CAIRN_TRY_VOID(claim(libraries));
-  if (is(1, "RESTORE")) return send({"FUNCTION", "RESTORE", words[2], "REPLACE"});
-  return send({"FUNCTION", "LOAD", "REPLACE", libraries.begin()->second});
+  if (is(1, "RESTORE") && is(words.size() - 1, "FLUSH")) CAIRN_TRY_VOID(delete_libraries());
+  return load_libraries(libraries);
 }
 
-Result<void> CodeReplay::claim(const LibraryTexts& libraries) {
-  if (std::ranges::includes(of_source_, libraries | std::views::keys)) return {};
+Result<void> CodeReplay::load_libraries(const LibraryTexts& libraries) {
+  if (libraries.empty()) return {};
   CAIRN_TRY(const LibraryTexts present, fetch_function_libraries(target_));
   for (const auto& [name, text] : libraries) {
-    if (of_source_.contains(name) || !present.contains(name) || present.at(name) == text) continue;
-    return Error{ErrorCode::kInUse, fmt::format("another library {} exists in the cluster, and the source's would "
-                                                "replace it. Load it under a new name, and FUNCTION DELETE this one",
-                                                quote_and_truncate_name(name))};
+    if (!present.contains(name) || present.at(name) == text || is_of_source(present.at(name))) continue;
+    return Error{ErrorCode::kInUse,
+                 fmt::format("another library {} exists in the cluster, and the source's would replace it. Remove it "
+                             "with FUNCTION DELETE, or give it and its functions other names",
+                             quote_and_truncate_name(name))};
   }
-  of_source_.insert_range(libraries | std::views::keys);
-  return save();
-}
-
-Result<void> CodeReplay::delete_all() {
-  while (!of_source_.empty()) CAIRN_TRY_VOID(delete_library(auto(*of_source_.begin())));
+  for (const auto& [name, text] : libraries) {
+    const Result<void> done = load_library(name, text, present);
+    if (!done) return with_context(done.error(), "library " + name);
+  }
   return {};
 }
 
-Result<void> CodeReplay::delete_library(const std::string& name) {
-  if (!of_source_.contains(name)) return {};
-  CAIRN_TRY_VOID(send({"FUNCTION", "DELETE", name}));
-  of_source_.erase(name);
+Result<void> CodeReplay::load_library(const std::string& name, const std::string& text, const LibraryTexts& present) {
+  if (present.contains(name) && present.at(name) == text) return {};
+  // No two libraries may have a function of one name. After a restart, or from another shard, the cluster may already
+  // have the library to which the source moves a function later. The later command loads it again.
+  for (const auto& [other, other_text] : present) {
+    if (other != name && is_of_source(other_text) && share_a_function_name(text, other_text))
+      CAIRN_TRY_VOID(delete_library(other, other_text));
+  }
+  of_source_.insert(hash64(text));
+  CAIRN_TRY_VOID(save());
+  CAIRN_TRY_VOID(send({"FUNCTION", "LOAD", "REPLACE", text}));
+  if (!present.contains(name)) return {};
+  of_source_.erase(hash64(present.at(name)));
   return save();
 }
 
-// A library that is gone already is no error, because the command may have run before.
+Result<void> CodeReplay::delete_libraries(std::optional<std::string_view> only) {
+  if (of_source_.empty()) return {};
+  CAIRN_TRY(const LibraryTexts present, fetch_function_libraries(target_));
+  for (const auto& [name, text] : present) {
+    if ((!only || name == *only) && is_of_source(text)) CAIRN_TRY_VOID(delete_library(name, text));
+  }
+  return {};
+}
+
+Result<void> CodeReplay::delete_library(const std::string& name, const std::string& text) {
+  CAIRN_TRY_VOID(send({"FUNCTION", "DELETE", name}));
+  of_source_.erase(hash64(text));
+  return save();
+}
+
+// A library that is gone already is no error, because the request may have been sent twice.
 Result<void> CodeReplay::send(const std::vector<std::string>& words) {
   CAIRN_TRY(const std::string reply, target_.send_and_await_reply(0, std::move(Request().add_command({}, words))));
   if (!is_error(reply, kNoSuchLibrary)) CAIRN_TRY_VOID(flatten_reply(reply));
   return {};
 }
+
+bool CodeReplay::is_of_source(const std::string& text) const { return of_source_.contains(hash64(text)); }
 
 }  // namespace cairn::server::transfer

@@ -1,4 +1,4 @@
-// Replays the FUNCTION and SCRIPT commands of a source.
+// Writes the function libraries and scripts of a source, and replays its FUNCTION and SCRIPT commands.
 #pragma once
 
 #include <functional>
@@ -7,31 +7,34 @@
 
 namespace cairn::server::transfer {
 
-// Function libraries belong to the whole cluster, which may have some of other applications. So this class tracks which
-// ones came from the source, and the source's commands replace and delete only those.
+// Function libraries belong to the whole cluster, which may have some of other applications. So this class tracks the
+// texts that it has loaded, and replaces or deletes only libraries with such a text. A library that the cluster already
+// has with the source's text remains the cluster's own.
 //
 // These commands have no slot that could record their position, so they are sent in a form that is safe to repeat.
 class CodeReplay {
  public:
-  // `save` gets the names before a new library is loaded, and after one was deleted. Without them, an import that
-  // resumes would take a later version of its own library for that of another application.
-  using Save = std::function<Result<void>(const LibraryNames&)>;
-  CodeReplay(Target& target, LibraryNames of_source, Save save = {})
+  // `save` gets the hashes before a text is loaded, and after one is gone. Without them, an import that resumes would
+  // take its own libraries for those of another application.
+  using Save = std::function<Result<void>(const LibraryHashes&)>;
+  CodeReplay(Target& target, LibraryHashes of_source, Save save = {})
       : target_(target), of_source_(std::move(of_source)), save_(std::move(save)) {}
 
+  Result<void> load_libraries_and_scripts(const Plan& plan);
   Result<void> replay_command(const Command& command);
-  // Makes these libraries the source's. Fails if the cluster has a different library of its own under such a name.
-  Result<void> claim(const LibraryTexts& libraries);
-  Result<void> delete_all();
+  Result<void> delete_libraries(std::optional<std::string_view> only = std::nullopt);
 
  private:
   Result<void> replay_words(const std::vector<std::string>& words);
-  Result<void> delete_library(const std::string& name);
+  Result<void> load_libraries(const LibraryTexts& libraries);
+  Result<void> load_library(const std::string& name, const std::string& text, const LibraryTexts& present);
+  Result<void> delete_library(const std::string& name, const std::string& text);
   Result<void> send(const std::vector<std::string>& words);
+  bool is_of_source(const std::string& text) const;
   Result<void> save() const { return save_ ? save_(of_source_) : Result<void>(); }
 
   Target& target_;
-  LibraryNames of_source_;
+  LibraryHashes of_source_;
   const Save save_;
 };
 

@@ -290,7 +290,8 @@ def own_libraries_stay(workspace):
         cairnd("import", to(node), Path(old("CONFIG", "GET", "dir")[1].decode(), "appendonlydir"))
         expect_libraries("dumped")
 
-        run_all(new, [("FLUSHALL",)])
+        run_all(new, [("FLUSHALL",), ("FUNCTION", "DELETE", "dumped")])
+        run_all(old, [load("own")])  # Both have this library, with the same text.
         for command, names in (load("followed"), ("dumped", "followed")), (("FUNCTION", "FLUSH"), ()):
             with following(workspace, old, to(node)) as importer:
                 try:
@@ -320,8 +321,8 @@ def library_names_collide(workspace):
     """An import refuses to replace a library of the cluster, but it replaces its own, also when it resumes."""
     node = Cluster(workspace.path, 1, FEW_RANGES).start().nodes[0]
 
-    def load(name, result):
-        return "FUNCTION", "LOAD", "REPLACE", "#!lua name=%s\nredis.register_function('%s', function() return %d end)" % (name, name, result)
+    def load(name, result, function=None):
+        return "FUNCTION", "LOAD", "REPLACE", "#!lua name=%s\nredis.register_function('%s', function() return %d end)" % (name, function or name, result)
 
     with redis(workspace, "--appendonly", "yes") as old, node.client_connection() as new:
         def expect_refusal(importer, name):
@@ -329,12 +330,13 @@ def library_names_collide(workspace):
             expect(new("FCALL", name, 0) == 1, "the import has replaced %s" % name)
             run_all(new, [("FUNCTION", "DELETE", name)])
 
-        run_all(new, [load("copied", 1), load("followed", 1)])
+        run_all(new, [load("followed", 1)])
         run_all(old, [load("copied", 2), load("copied", 3), ("SET", "k", 1), ("PING",)])
         files = Path(old("CONFIG", "GET", "dir")[1].decode(), "appendonlydir")
-        for options in (), ("--existing", "skip"):
+        for own, options in (1, ()), (1, ("--existing", "skip")), (2, ()):
+            run_all(new, [load("copied", own)])
             output = cairnd("import", to(node), files, *options, code=1)
-            expect("another library 'copied'" in output and new("FCALL", "copied", 0) == 1 and new("DBSIZE") == 0, output)
+            expect("another library 'copied'" in output and new("FCALL", "copied", 0) == own and new("DBSIZE") == 0, output)
         cairnd("import", to(node), files, "--existing", "replace")
         expect(new("FCALL", "copied", 0) == 3, "--existing replace has kept the library")
 
@@ -347,7 +349,9 @@ def library_names_collide(workspace):
         with following(workspace, old, to(node)) as importer:
             try:
                 caught_up(workspace, old)
-                run_all(old, [load("changing", 2), load("changing", 3), load("followed", 2)])
+                # The import stops before its next checkpoint, so it replays all of these when it resumes.
+                run_all(old, [("MULTI",), load("changing", 2), load("changing", 3), load("first", 4, "moving"), ("FUNCTION", "DELETE", "first"),
+                              load("second", 5, "moving"), load("followed", 2), ("EXEC",)])
                 expect_refusal(importer, "followed")
             finally:
                 importer.kill()
@@ -356,8 +360,8 @@ def library_names_collide(workspace):
                 caught_up(workspace, old)
             finally:
                 importer.kill()
-        results = [new("FCALL", name, 0) for name in ("copied", "changing", "followed")]
-        expect(results == [3, 3, 2], "the functions return %s" % results)
+        results = [new("FCALL", name, 0) for name in ("copied", "changing", "moving", "followed")]
+        expect(results == [3, 3, 5, 2], "the functions return %s" % results)
 
 
 def beginning_again(workspace):
