@@ -39,7 +39,7 @@ cairn_fuzz(peer_fuzz 10000 cairn_server_core OpenSSL::Crypto SOURCES net/peer_wi
   cluster/wire/probe_frames.cc ranges/convergent/values/notes.cc ranges/convergent/values/versioned_row.cc)
 cairn_fuzz(http_fuzz 20000 cairn_server_core cairn_config cairn::json
   SOURCES http/http_request.cc http/http_guard.cc http/router.cc http/json_schema.cc http/admin_message.cc http/arguments.cc
-  http/forwarded_request.cc)
+  http/forwarded_request.cc http/argument_units.cc)
 
 if(CAIRN_FUZZ)
   return()
