@@ -61,11 +61,12 @@ if(CAIRN_PROFILE STREQUAL "generate")
   set(tuning -fprofile-generate)
   target_link_options(cairn_flags INTERFACE -fprofile-generate)
 elseif(CAIRN_PROFILE STREQUAL "use")
-  set(tuning -fprofile-use -fprofile-partial-training -Wno-missing-profile -flto
-    --param=max-inline-insns-auto=120 --param=max-inline-insns-single=240)  # The profile says where that pays.
-  target_link_options(cairn_flags INTERFACE -flto=auto -Wno-stringop-overflow -Wno-stringop-overread)
+  set(tuning -fprofile-use -fprofile-partial-training -Wno-missing-profile)
 endif()
 if(CAIRN_PROFILE)
+  # Both steps need these options, because they change what GCC inlines before it counts. Otherwise the profile does not match.
+  list(APPEND tuning -flto --param=max-inline-insns-auto=120 --param=max-inline-insns-single=240)  # The profile says where that pays.
+  target_link_options(cairn_flags INTERFACE -flto=auto -Wno-stringop-overflow -Wno-stringop-overread)
   # The release build judges the warnings. With a profile GCC finds others, which are false.
   set(CMAKE_COMPILE_WARNING_AS_ERROR OFF)
   target_compile_options(cairn_flags INTERFACE "$<$<NOT:$<BOOL:$<TARGET_PROPERTY:CAIRN_COLD>>>:${tuning}>")
