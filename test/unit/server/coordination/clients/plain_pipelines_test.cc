@@ -200,6 +200,16 @@ TEST_CASE_METHOD(SpreadKeys,
   CHECK(ask_all(session, {{"TTL", "a"}, {"TTL", "b"}, {"TTL", "c"}, idle_time}).back() == ":1\r\n");
 }
 
+TEST_CASE_METHOD(SpreadKeys, "under an LRU policy, deletions join the run of their pipeline") {
+  Session& session = client(*nodes[0]);
+  REQUIRE(ask(session, {"CONFIG", "SET", "maxmemory-policy", "allkeys-lru"}) == "+OK\r\n");
+  REQUIRE(ask(session, {"SET", "b", "1"}) == "+OK\r\n");
+  h.run_for(kSecond);
+  CHECK(ask_all(session, {{"SET", "a", "1"}, {"DEL", "b"}, {"SET", "c", "1"}, {"UNLINK", "d"}}) ==
+        Words{"+OK\r\n", ":1\r\n", "+OK\r\n", ":0\r\n"});
+  CHECK(transactions() == 4);
+}
+
 TEST_CASE("the ranges of a single node need no transaction for a pipeline") {
   SpreadKeys cluster(1);
   Session& session = cluster.client(*cluster.nodes[0]);
