@@ -13,7 +13,7 @@ from functools import partial
 from typing import Any
 
 from harness.client_programs import CLIENTS, line_of, node_modules
-from harness.cluster import expect, wait_for
+from harness.cluster import FIXED_LEADERS, expect, wait_for
 from harness.history import check_history
 from harness.load import Load, first_writes, key_in
 from harness.network import Network, NetworkLoad
@@ -105,7 +105,7 @@ def pause(run: Run) -> None:
 
 def cut(run: Run) -> None:
     """the gap of writes after all packets from and to a leading node get lost; needs root"""
-    network = Network(str(run.servers.folder()))
+    network = Network(str(run.servers.folder()), settings=FIXED_LEADERS)
     for node in network.nodes:
         run.servers.ending.callback(node.kill)
     load, victims = NetworkLoad(network.start()), itertools.cycle(network.nodes)
