@@ -161,7 +161,8 @@ def flushes(workspace):
     expect(ask(node, "FLUSHDB") == b"OK", "FLUSHDB is refused")
     write_each(node, ["first"])
     await_events(node, {"(gap)": ["start"] + 4 * ["flush"], "first": ["set"]})
-    expect(ask(node, "FLUSHALL") == b"OK" and ask(node, "DBSIZE") == 0, "FLUSHALL is refused")
+    expect(ask(node, "FLUSHALL") == b"OK", "FLUSHALL is refused")
+    expect(ask(node, "KEYS", "*") in ([], [STREAM.encode()]), "FLUSHALL has left keys")  # The feed recreates its stream at any time.
     write_each(node, ["second"])
     await_events(node, {"(gap)": ["start"] + 4 * ["flush"], "second": ["set"]})
 
