@@ -65,7 +65,11 @@ function(cairn_add_test name kind seconds)
       set(queue processors:${CAIRN_TEST_JOBS})
     endif()
     set(limit 3600)  # It may wait long for the processor, so when_idle also limits its processor time.
-    list(PREPEND ARG_COMMAND ${CMAKE_SOURCE_DIR}/test/support/when_idle)
+    if(CAIRN_SANITIZE)  # The unit tests take up to 40 times as long, which is more than when_idle allows.
+      set(limit 10800)
+    else()
+      list(PREPEND ARG_COMMAND ${CMAKE_SOURCE_DIR}/test/support/when_idle)
+    endif()
   endif()
   add_test(NAME ${name} COMMAND ${CMAKE_SOURCE_DIR}/test/support/record ${name} ${ARG_COMMAND}
     WORKING_DIRECTORY ${CMAKE_SOURCE_DIR})
