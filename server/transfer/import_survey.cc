@@ -131,7 +131,8 @@ Result<void> check_target_eviction_disabled(Target& target, const Plan& plan) {
 
 Error library_exists_error(const std::string& name) {
   return unsupported_import_error(fmt::format(
-      "another library {} exists in the cluster. --existing replace overwrites it", quote_and_truncate_name(name)));
+      "the library {} exists in the cluster, and the file may replace or delete it. --existing replace allows that",
+      quote_and_truncate_name(name)));
 }
 
 Result<void> ImportSurvey::take_key_piece(const Piece& piece) {
@@ -235,6 +236,7 @@ Result<void> ImportSurvey::take_command(const Command& command) {
   const Result<LibraryTexts> loaded = libraries_loaded_by(command.words);
   if (!loaded) return with_context(loaded.error(), command.describe_with_location());
   for (const auto& [name, text] : *loaded) library_versions_[name].insert(hash64(text));
+  deletes_libraries_ = deletes_libraries_ || deletes_libraries(command.words);
   return {};
 }
 
@@ -362,7 +364,7 @@ Result<void> ImportSurvey::check_libraries_absent_in_target() {
       plan_.replaced_libraries.insert(hash64(text));
     } else if (library_versions_.at(name).contains(hash64(text))) {
       plan_.known_libraries.insert(hash64(text));
-      if (library_versions_.at(name).size() > 1) plan_.changed_library = name;
+      if (library_versions_.at(name).size() > 1 || deletes_libraries_) plan_.changed_library = name;
     } else if (choices_.existing_libraries == Existing::kSkip && plan_.commands == 0) {
       warn("another library of the same name is kept: " + name);
       plan_.libraries.erase(name);

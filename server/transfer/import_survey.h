@@ -52,7 +52,9 @@ struct Plan {
   // The libraries of the cluster that have one of the texts that the source has for them. If the import resumes,
   // it has loaded them itself.
   LibraryHashes known_libraries;
-  std::string changed_library;  // One of those for which the source has another text too, or empty.
+  // One of those that the source may replace or delete, or empty. A first run refuses it, because a resumed import
+  // could not tell it from a library of its own.
+  std::string changed_library;
   std::vector<std::string> scripts;
   // The numbers of keys that are to be written, and of keys that have expired already.
   uint64_t keys = 0, due = 0;
@@ -146,6 +148,7 @@ class ImportSurvey final : public Sink {
   Plan plan_;
   // Maps the name of a library to a hash of each text that the source has for it, at any time.
   std::map<std::string, LibraryHashes> library_versions_;
+  bool deletes_libraries_ = false;
   // Maps a keyspace to the first key that a prefix rule sends there, for use in an error.
   std::map<uint64_t, std::string> diverted_;
   std::set<uint64_t>

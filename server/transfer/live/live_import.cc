@@ -180,6 +180,9 @@ class LiveImport {
     CAIRN_TRY(ImportProgress following, ImportProgress::resume_or_prepare_import(job_.target, name()));
     CAIRN_TRY_VOID(following.flush_databases_at_position({}, 1));  // Completes a restart that was interrupted.
     CAIRN_TRY_VOID(check_databases(following));
+    // The spool may be left from an import that was aborted, or that wrote to another cluster. Libraries with its texts
+    // may then belong to an application.
+    if (!following.resumes()) CAIRN_TRY_VOID(spools_[0]->persist_libraries({}));
     CodeReplay code(job_.target, spools_[0]->libraries(),
                     std::bind_front(&ReplicationSpool::persist_libraries, spools_[0].get()));
     bool fits = true;

@@ -24,10 +24,9 @@ Result<void> CodeReplay::replay_command(const Command& command) {
 Result<void> CodeReplay::replay_words(const std::vector<std::string>& words) {
   const auto is = [&](size_t at, std::string_view word) { return equals_ignoring_case(words[at], word); };
   if (!is(0, "FUNCTION")) return send(words);
-  if (is(1, "FLUSH")) return delete_libraries();
   if (is(1, "DELETE")) return delete_libraries(words[2]);
   CAIRN_TRY(const LibraryTexts libraries, libraries_loaded_by(words));
-  if (is(1, "RESTORE") && is(words.size() - 1, "FLUSH")) CAIRN_TRY_VOID(delete_libraries());
+  if (deletes_libraries(words)) CAIRN_TRY_VOID(delete_libraries());
   return load_libraries(libraries);
 }
 

@@ -317,6 +317,32 @@ def own_libraries_stay(workspace):
         expect_libraries("reused")
 
 
+def shared_library_stays(workspace):
+    """The cluster has a library with the source's text. Neither a second run of a file nor the spool of another import deletes it."""
+    first, second = (Cluster(workspace.sub(name), 1, FEW_RANGES).start().nodes[0] for name in ("first", "second"))
+    load = "FUNCTION", "LOAD", LIBRARY
+    with redis(workspace) as old, second.client_connection() as new:
+        run_all(new, [load])
+        file = Path(workspace.path, "file")
+        for deletion in ("FUNCTION", "DELETE", "lib"), ("FUNCTION", "FLUSH"), ("FUNCTION", "RESTORE", old("FUNCTION", "DUMP"), "FLUSH"):
+            # LPUSH fails, so a run that begins to write leaves an import that the next one resumes.
+            file.write_bytes(b"".join(encode(*words) for words in (("SET", "k", 1), load, deletion, ("LPUSH", "k", 1))))
+            outputs = [cairnd("import", to(second), file, code=1) for _ in range(2)]
+            expect(len(new("FUNCTION", "LIST")) == 1, "the import of a file has deleted the library")
+            expect(all("library 'lib' exists" in output for output in outputs) and new("DBSIZE") == 0, str(outputs))
+
+        run_all(old, [load, ("SET", "k", 1)])
+        for node, command in (first, ("PING",)), (second, ("PING",)), (second, ("FUNCTION", "FLUSH")):
+            with following(workspace, old, to(node)) as importer:
+                try:
+                    caught_up(workspace, old)
+                    run_all(old, [command])
+                    caught_up(workspace, old)
+                finally:
+                    importer.terminate()
+        expect(len(new("FUNCTION", "LIST")) == 1, "a live import has deleted the library")
+
+
 def library_names_collide(workspace):
     """An import refuses to replace a library of the cluster, but it replaces its own, also when it resumes."""
     node = Cluster(workspace.path, 1, FEW_RANGES).start().nodes[0]
@@ -336,7 +362,7 @@ def library_names_collide(workspace):
         for own, options in (1, ()), (1, ("--existing", "skip")), (2, ()):
             run_all(new, [load("copied", own)])
             output = cairnd("import", to(node), files, *options, code=1)
-            expect("another library 'copied'" in output and new("FCALL", "copied", 0) == own and new("DBSIZE") == 0, output)
+            expect("library 'copied' exists" in output and new("FCALL", "copied", 0) == own and new("DBSIZE") == 0, output)
         cairnd("import", to(node), files, "--existing", "replace")
         expect(new("FCALL", "copied", 0) == 3, "--existing replace has kept the library")
 
@@ -501,6 +527,7 @@ def main():
     runner.check("following_keyspace", followed_keyspace)
     runner.check("following_kills", lambda workspace: live_under_kills(workspace, ("importer", "link", "split", "importer", "leader")))
     runner.check("following_own_libraries_stay", own_libraries_stay)
+    runner.check("following_shared_library_stays", shared_library_stays)
     runner.check("following_library_names_collide", library_names_collide)
     runner.check("following_beginning_again", beginning_again)
     runner.check("following_recipes", recipes)
