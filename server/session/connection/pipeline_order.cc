@@ -23,8 +23,8 @@ constexpr size_t kRunCommandBytesMax = 128U << 10U;
 }
 
 // Under an LRU or LFU policy, a leader counts each key that a transaction locks as used, and does not tell it how a key
-// has been used. The internal commands are EXEC and scripts, which may contain OBJECT. A use that is counted for a
-// deleted key does no harm, and the pipelines of a cache would take several commits for each DEL.
+// has been used. The internal commands are EXEC and scripts, which may contain OBJECT. DEL joins a run although its
+// keys then take room in the table of uses, because the pipelines of a cache would take several commits for each DEL.
 bool depends_on_key_uses(const CommandSpec& spec) {
   const bool only_looks = (spec.flags & (kKeepsIdle | kWrite)) == kKeepsIdle;
   return only_looks || (spec.flags & kRestoresUse) != 0 || is_internal(spec.name);
