@@ -2,6 +2,9 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+#include <ranges>
+
 #include "base/ascii.h"
 #include "base/checksum.h"
 #include "server/commands/command.h"
@@ -235,8 +238,9 @@ Result<void> ImportSurvey::take_command(const Command& command) {
   if (replay_action.kind != ReplayAction::Kind::kCode) return {};
   const Result<LibraryTexts> loaded = libraries_loaded_by(command.words);
   if (!loaded) return with_context(loaded.error(), command.describe_with_location());
-  for (const auto& [name, text] : *loaded) library_versions_[name].insert(hash64(text));
-  deletes_libraries_ = deletes_libraries_ || deletes_libraries(command.words);
+  for (const auto& [name, text] : *loaded) library_versions_[name].insert(text);
+  if (flushes_libraries(command.words)) flushes_libraries_ = true;
+  if (equals_ignoring_case(command.words[1], "DELETE")) deleted_libraries_.insert(command.words[2]);
   return {};
 }
 
@@ -319,7 +323,7 @@ Result<void> ImportSurvey::take_script_or_library(Code kind, std::string_view te
     return skip_or_reject_unsupported(nullptr,
                                       fmt::format("a library that does not load ({})", library.error().message));
   plan_.libraries[library->name] = lua::without_byte_order_mark(text);
-  library_versions_[library->name].insert(hash64(plan_.libraries[library->name]));
+  library_versions_[library->name].insert(plan_.libraries[library->name]);
   return {};
 }
 
@@ -354,6 +358,15 @@ Result<Plan> ImportSurvey::validate_and_take_plan() {
   return std::move(plan_);
 }
 
+// Requires: `text` is one of those that the source has for the library.
+bool ImportSurvey::may_displace_library(const std::string& name, const std::string& text) const {
+  if (plan_.commands == 0) return false;
+  if (flushes_libraries_ || deleted_libraries_.contains(name) || library_versions_.at(name).size() > 1) return true;
+  return std::ranges::any_of(library_versions_ | std::views::values | std::views::join, [&](const std::string& other) {
+    return other != text && share_a_function_name(text, other);
+  });
+}
+
 // A library with one of the source's texts is no obstacle, because an earlier run of the import may have loaded it.
 Result<void> ImportSurvey::check_libraries_absent_in_target() {
   if (library_versions_.empty() || choices_.only_compares) return {};
@@ -362,9 +375,9 @@ Result<void> ImportSurvey::check_libraries_absent_in_target() {
     if (!library_versions_.contains(name)) continue;
     if (choices_.existing_libraries == Existing::kReplace) {
       plan_.replaced_libraries.insert(hash64(text));
-    } else if (library_versions_.at(name).contains(hash64(text))) {
+    } else if (library_versions_.at(name).contains(text)) {
       plan_.known_libraries.insert(hash64(text));
-      if (library_versions_.at(name).size() > 1 || deletes_libraries_) plan_.changed_library = name;
+      if (may_displace_library(name, text)) plan_.changed_library = name;
     } else if (choices_.existing_libraries == Existing::kSkip && plan_.commands == 0) {
       warn("another library of the same name is kept: " + name);
       plan_.libraries.erase(name);

@@ -138,6 +138,7 @@ class ImportSurvey final : public Sink {
   Result<void> check_rule_keys_are_colocated(const Command& rule);
   Result<void> check_key_absent_in_target(const Key& key);
   Result<void> fetch_prefix_rules();
+  bool may_displace_library(const std::string& name, const std::string& text) const;
   Result<void> check_libraries_absent_in_target();
   Result<void> check_key_against_prefix_rules(const Key& key);
 
@@ -146,9 +147,10 @@ class ImportSurvey final : public Sink {
   const Choices& choices_;
   const Clock& clock_;
   Plan plan_;
-  // Maps the name of a library to a hash of each text that the source has for it, at any time.
-  std::map<std::string, LibraryHashes> library_versions_;
-  bool deletes_libraries_ = false;
+  // Maps the name of a library to each text that the source has for it, at any time.
+  std::map<std::string, std::set<std::string>> library_versions_;
+  std::set<std::string> deleted_libraries_;
+  bool flushes_libraries_ = false;
   // Maps a keyspace to the first key that a prefix rule sends there, for use in an error.
   std::map<uint64_t, std::string> diverted_;
   std::set<uint64_t>

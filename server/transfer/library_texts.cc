@@ -47,10 +47,9 @@ Result<LibraryTexts> libraries_loaded_by(std::span<const std::string> words) {
   return name_libraries({shebang + words.back()});
 }
 
-bool deletes_libraries(std::span<const std::string> words) {
+bool flushes_libraries(std::span<const std::string> words) {
   const auto is = [&](size_t at, std::string_view word) { return equals_ignoring_case(words[at], word); };
-  return is(0, "FUNCTION") &&
-         (is(1, "DELETE") || is(1, "FLUSH") || (is(1, "RESTORE") && is(words.size() - 1, "FLUSH")));
+  return is(0, "FUNCTION") && (is(1, "FLUSH") || (is(1, "RESTORE") && is(words.size() - 1, "FLUSH")));
 }
 
 bool share_a_function_name(std::string_view text, std::string_view other_text) {

@@ -16,7 +16,7 @@ using LibraryHashes = std::set<uint64_t>;                 // The hash64() of eac
 Result<LibraryTexts> fetch_function_libraries(Target& target);
 // Returns what a FUNCTION LOAD or FUNCTION RESTORE brings, and nothing for the other FUNCTION and SCRIPT commands.
 Result<LibraryTexts> libraries_loaded_by(std::span<const std::string> words);
-bool deletes_libraries(std::span<const std::string> words);
+bool flushes_libraries(std::span<const std::string> words);
 bool share_a_function_name(std::string_view text, std::string_view other_text);
 
 }  // namespace cairn::server::transfer

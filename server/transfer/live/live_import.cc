@@ -179,12 +179,8 @@ class LiveImport {
     }
     CAIRN_TRY(ImportProgress following, ImportProgress::resume_or_prepare_import(job_.target, name()));
     CAIRN_TRY_VOID(following.flush_databases_at_position({}, 1));  // Completes a restart that was interrupted.
-    CAIRN_TRY_VOID(check_databases(following));
-    // The spool may be left from an import that was aborted, or that wrote to another cluster. Libraries with its texts
-    // may then belong to an application.
-    if (!following.resumes()) CAIRN_TRY_VOID(spools_[0]->persist_libraries({}));
-    CodeReplay code(job_.target, spools_[0]->libraries(),
-                    std::bind_front(&ReplicationSpool::persist_libraries, spools_[0].get()));
+    CAIRN_TRY(const uint64_t first_database, check_databases(following));
+    CAIRN_TRY(CodeReplay code, make_code_replay(following, first_database));
     bool fits = true;
     for (size_t i = 0; i < shards_.size(); ++i) fits = fits && can_resume_spool(following, i);
     std::string why = fits || !following.resumes() ? "" : "the spool does not fit the source's slots or the options";
@@ -235,14 +231,28 @@ class LiveImport {
   }
 
   // Checks the target databases early, before the source spends work on a full copy. Those that INFO omits are checked
-  // when their keys arrive.
-  Result<void> check_databases(ImportProgress& following) const {
+  // when their keys arrive. Returns the target of the first one, or of database 0 if the source has no keys.
+  Result<uint64_t> check_databases(ImportProgress& following) const {
     CAIRN_TRY(SourceClient client, SourceClient::connect_and_log_in(job_.source, job_.source.address));
     CAIRN_TRY(const std::string listing, client.info("keyspace"));
     const auto& chosen = job_.choices.databases;
-    for (const uint64_t own : parse_listed_databases(listing))
-      CAIRN_TRY_VOID(following.check_database_empty_and_unclaimed(chosen.contains(own) ? chosen.at(own) : own));
-    return {};
+    const auto target_of = [&](uint64_t own) { return chosen.contains(own) ? chosen.at(own) : own; };
+    const auto listed = parse_listed_databases(listing);
+    for (const uint64_t own : listed) CAIRN_TRY_VOID(following.check_database_empty_and_unclaimed(target_of(own)));
+    return target_of(listed.empty() ? 0 : *listed.begin());
+  }
+
+  // The spool may be left from a run that was aborted, or that wrote to another cluster. Libraries with its texts may
+  // then belong to an application, so its record counts only for the run that the cluster has. The cluster knows a run
+  // only by its databases, so one of them is attached before the first library is loaded.
+  Result<CodeReplay> make_code_replay(ImportProgress& following, uint64_t first_database) const {
+    ReplicationSpool& spool = *spools_[0];
+    if (!spool.state().run.starts_with(following.run())) CAIRN_TRY_VOID(spool.persist_libraries({}));
+    const auto save = [&following, &spool, first_database](const LibraryHashes& libraries) -> Result<void> {
+      if (!following.resumes()) CAIRN_TRY_VOID(following.attach_database(first_database));
+      return spool.persist_libraries(libraries);
+    };
+    return CodeReplay(job_.target, spool.libraries(), save);
   }
 
   // Earlier releases wrote no bitmap in pieces, so they numbered the writes of the full copy differently.

@@ -26,7 +26,7 @@ Result<void> CodeReplay::replay_words(const std::vector<std::string>& words) {
   if (!is(0, "FUNCTION")) return send(words);
   if (is(1, "DELETE")) return delete_libraries(words[2]);
   CAIRN_TRY(const LibraryTexts libraries, libraries_loaded_by(words));
-  if (deletes_libraries(words)) CAIRN_TRY_VOID(delete_libraries());
+  if (flushes_libraries(words)) CAIRN_TRY_VOID(delete_libraries());
   return load_libraries(libraries);
 }
 

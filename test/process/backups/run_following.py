@@ -293,13 +293,7 @@ def own_libraries_stay(workspace):
         run_all(new, [("FLUSHALL",), ("FUNCTION", "DELETE", "dumped")])
         run_all(old, [load("own")])  # Both have this library, with the same text.
         for command, names in (load("followed"), ("dumped", "followed")), (("FUNCTION", "FLUSH"), ()):
-            with following(workspace, old, to(node)) as importer:
-                try:
-                    caught_up(workspace, old)
-                    run_all(old, [command])
-                    caught_up(workspace, old)
-                finally:
-                    importer.terminate()
+            follow_for_a_while(workspace, old, node, command)
             expect_libraries(*names)
         expect(b"sync_full:1\r" in old("INFO", "stats"), "the import has not resumed")
 
@@ -317,30 +311,57 @@ def own_libraries_stay(workspace):
         expect_libraries("reused")
 
 
-def shared_library_stays(workspace):
-    """The cluster has a library with the source's text. Neither a second run of a file nor the spool of another import deletes it."""
-    first, second = (Cluster(workspace.sub(name), 1, FEW_RANGES).start().nodes[0] for name in ("first", "second"))
-    load = "FUNCTION", "LOAD", LIBRARY
-    with redis(workspace) as old, second.client_connection() as new:
-        run_all(new, [load])
-        file = Path(workspace.path, "file")
-        for deletion in ("FUNCTION", "DELETE", "lib"), ("FUNCTION", "FLUSH"), ("FUNCTION", "RESTORE", old("FUNCTION", "DUMP"), "FLUSH"):
-            # LPUSH fails, so a run that begins to write leaves an import that the next one resumes.
-            file.write_bytes(b"".join(encode(*words) for words in (("SET", "k", 1), load, deletion, ("LPUSH", "k", 1))))
-            outputs = [cairnd("import", to(second), file, code=1) for _ in range(2)]
-            expect(len(new("FUNCTION", "LIST")) == 1, "the import of a file has deleted the library")
-            expect(all("library 'lib' exists" in output for output in outputs) and new("DBSIZE") == 0, str(outputs))
+def follow_for_a_while(workspace, old, node, *commands):
+    with following(workspace, old, to(node)) as importer:
+        try:
+            caught_up(workspace, old)
+            run_all(old, commands)
+            caught_up(workspace, old)
+        finally:
+            importer.terminate()
 
-        run_all(old, [load, ("SET", "k", 1)])
-        for node, command in (first, ("PING",)), (second, ("PING",)), (second, ("FUNCTION", "FLUSH")):
-            with following(workspace, old, to(node)) as importer:
-                try:
-                    caught_up(workspace, old)
-                    run_all(old, [command])
-                    caught_up(workspace, old)
-                finally:
-                    importer.terminate()
-        expect(len(new("FUNCTION", "LIST")) == 1, "a live import has deleted the library")
+
+def shared_library_and_files(workspace):
+    """The cluster has a library with the file's text. A file that may delete it is refused, because a second run would do so."""
+    node = Cluster(workspace.path, 1, FEW_RANGES).start().nodes[0]
+    file = Path(workspace.path, "file")
+
+    def load(name, function):
+        return "FUNCTION", "LOAD", "REPLACE", "#!lua name=%s\nredis.register_function('%s', function() return 1 end)" % (name, function)
+
+    def write(*commands):
+        file.write_bytes(b"".join(encode(*words) for words in (("SET", "k", 1), *commands)))
+
+    with node.client_connection() as new:
+        shared, empty = load("shared", "f"), new("FUNCTION", "DUMP")
+        run_all(new, [shared])
+        for command in ("FUNCTION", "DELETE", "shared"), ("FUNCTION", "FLUSH"), ("FUNCTION", "RESTORE", empty, "FLUSH"), load("other", "f"):
+            write(command, ("LPUSH", "k", 1), shared)  # LPUSH fails, which leaves an import that the next run resumes.
+            outputs = [cairnd("import", to(node), file, code=1) for _ in range(2)]
+            expect([library[1] for library in new("FUNCTION", "LIST")] == [b"shared"], "the import has deleted the library")
+            expect(all("library 'shared' exists" in output for output in outputs) and new("DBSIZE") == 0, str(outputs))
+        write(shared, load("other", "g"), ("FUNCTION", "DELETE", "other"))
+        cairnd("import", to(node), file)
+        expect([library[1] for library in new("FUNCTION", "LIST")] == [b"shared"], "the libraries after the import")
+
+
+def shared_library_and_spools(workspace):
+    """A spool is used for two clusters in turn. Only the import that has loaded a library deletes it, also without any key."""
+    sharing, other = (Cluster(workspace.sub(name), 1, FEW_RANGES).start().nodes[0] for name in ("sharing", "other"))
+    load, flush = ("FUNCTION", "LOAD", LIBRARY), ("FUNCTION", "FLUSH")
+    with redis(workspace) as old, sharing.client_connection() as shared, other.client_connection() as imported:
+        run_all(shared, [load])
+        run_all(old, [load])
+        follow_for_a_while(workspace, old, other)
+        expect(len(imported("FUNCTION", "LIST")) == 1, "the library has not arrived")
+        follow_for_a_while(workspace, old, other, flush)
+        expect(imported("FUNCTION", "LIST") == [], "the import has forgotten its library")
+        for _ in range(2):  # The second time, the cluster has an import with the spool's name.
+            follow_for_a_while(workspace, old, other, flush, load, ("SET", "k", 1))
+            follow_for_a_while(workspace, old, sharing)
+            follow_for_a_while(workspace, old, sharing, flush)
+            expect(len(shared("FUNCTION", "LIST")) == 1, "the import has deleted the cluster's own library")
+            run_all(imported, [flush])
 
 
 def library_names_collide(workspace):
@@ -527,7 +548,8 @@ def main():
     runner.check("following_keyspace", followed_keyspace)
     runner.check("following_kills", lambda workspace: live_under_kills(workspace, ("importer", "link", "split", "importer", "leader")))
     runner.check("following_own_libraries_stay", own_libraries_stay)
-    runner.check("following_shared_library_stays", shared_library_stays)
+    runner.check("following_shared_library_and_files", shared_library_and_files)
+    runner.check("following_shared_library_and_spools", shared_library_and_spools)
     runner.check("following_library_names_collide", library_names_collide)
     runner.check("following_beginning_again", beginning_again)
     runner.check("following_recipes", recipes)
