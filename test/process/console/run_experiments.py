@@ -20,7 +20,7 @@ import urllib.parse
 from console_page import MARKUP, clean, look_at, shows
 from harness.admin_api import ask
 from harness.browser import Browser
-from harness.cluster import ROOT, expect, free_base, wait_for
+from harness.cluster import ROOT, expect, free_base, metrics, wait_for
 from harness.lab import Lab
 from harness.resp import Error
 from harness.runner import Runner
@@ -277,6 +277,9 @@ def without_the_first_node(page):
     for node in range(3, page.nodes() + 1):
         page.lab("kill", node)
     browser.until("document.querySelectorAll('#drawing .spot.dead').length === %d" % (page.nodes() - 1), "the dead nodes")
+    # Until node 2 steps down as a leader, it refuses a new keyspace at once and in its own words.
+    with_leader = ['cairn_ranges{state="%s"}' % state for state in ("healthy", "under_replicated")]
+    wait_for(lambda: [metrics(page.lab.admin(1))[name] for name in with_leader] == [0, 0], "node 2 has no leaders")
     browser.enter("#keyspace", "lab-zab")
     shows(browser, "#bench-error", "There is no majority: node 2 runs")
 
