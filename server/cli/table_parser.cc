@@ -3,7 +3,9 @@
 #include <fmt/format.h>
 
 #include <CLI/CLI.hpp>
+#include <algorithm>
 
+#include "base/assert.h"
 #include "base/version.h"
 #include "config/node_config.h"
 #include "server/cli/command_words.h"
@@ -28,6 +30,8 @@ std::string_view time_unit_of(const CliArgument& argument) {
 
 void register_cli11_argument(CLI::App& app, const CliCommand& command, const CliArgument& argument) {
   const std::string name(argument.name);
+  // CLI11 2.4 refuses an argument with the name of an option, and then no command runs. Older releases accept it.
+  CAIRN_ASSERT(is_option(argument) || !std::ranges::contains(command.arguments, "--" + name, &CliArgument::name));
   const std::string help =
       fmt::format("{}{}", argument.help, time_unit_of(argument).empty() ? "" : "; takes units, as in 90s or 5m");
   CLI::Option* option = argument.value.empty() ? app.add_flag(name, help) : app.add_option(name, help);

@@ -145,7 +145,7 @@ Result<void> set_live_keys(const OperatorCall& call) {
 
 Result<void> unset_live_keys(const OperatorCall& call) {
   json changes = json::object();
-  for (const std::string& name : call.input.given.at("key")) changes[name] = nullptr;
+  for (const std::string& name : call.input.given.at("name")) changes[name] = nullptr;
   return send_changes(call, changes);
 }
 
@@ -161,7 +161,7 @@ void add_live_config_commands(CliTable& table) {
       {{"setting", "KEY=VALUE", "such as log.level=debug", true, true}, one_node, kDryRunOption, kYesOption},
       set_live_keys));
   table.push_back(operator_command("config unset", "remove stored settings, so that the files apply again",
-                                   {{"key", "KEY", "such as log.level", true, true}, one_node, kDryRunOption},
+                                   {{"name", "KEY", "such as log.level", true, true}, one_node, kDryRunOption},
                                    unset_live_keys));
 }
 
