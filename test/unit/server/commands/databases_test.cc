@@ -182,7 +182,7 @@ TEST_CASE_METHOD(Databases, "a transaction that a prefix rule keeps from another
     commands.push_back({"EXEC"});
     return last_reply(session, commands);
   };
-  const auto unreachable = Catch::Matches("-.*cannot reach.*\r\n");
+  const auto unreachable = Catch::Matchers::Matches("-.*cannot reach.*\r\n");
   CHECK_THAT(error_of(zero, {{"COPY", "log:a", "log:a", "DB", "1"}, {"DEL", "log:a"}}), unreachable);
   CHECK_THAT(error_of(zero, {{"DEL", "log:a"}, {"MOVE", "k", "2"}}), unreachable);
   CHECK_THAT(error_of(zero, {{"DEL", "k"}, {"KEYS", "*"}, {"MOVE", "k", "2"}}), unreachable);
@@ -224,7 +224,8 @@ TEST_CASE("beside a SELECT, a script behind a prefix rule keeps the rights of da
   const auto before_select = [&](const std::string& script) {
     return c.last_reply(session, {{"MULTI"}, {"EVAL", script, "1", "log:a"}, {"SELECT", "1"}, {"EXEC"}});
   };
-  CHECK_THAT(before_select("return redis.call('KEYS', 's*')"), Catch::Matches("-CROSSSLOT.*cannot reach.*\r\n"));
+  CHECK_THAT(before_select("return redis.call('KEYS', 's*')"),
+             Catch::Matchers::Matches("-CROSSSLOT.*cannot reach.*\r\n"));
 
   REQUIRE(c.ask(session, {"ACL", "SETUSER", "app", "on", ">word", "~*", "+@all", "db=0,1"}) == "+OK\r\n");
   REQUIRE(c.last_reply(session, {{"AUTH", "app", "word"}, {"SELECT", "0"}}) == "+OK\r\n");

@@ -307,7 +307,8 @@ TEST_CASE("transactions and scripts wait on a node that has missed the first rul
   RuledCluster::send(*late[2], {{"EXEC"}});
   RuledCluster::send(*late[3], {{"CAIRN.ONCE", "t", "EVAL", "return redis.call('INCRBY', 'page:1', 1000)", "1", "k"}});
   cluster.h.cut.clear();
-  for (Session* one : late) CHECK_THAT(cluster.receive(*one), Catch::Matches("(\\*2\r\n\\+OK\r\n)?:[01]+\r\n"));
+  for (Session* one : late)
+    CHECK_THAT(cluster.receive(*one), Catch::Matchers::Matches("(\\*2\r\n\\+OK\r\n)?:[01]+\r\n"));
   CHECK(cluster.ask(session, {"GET", "page:1"}) == "$4\r\n1111\r\n");
 }
 
