@@ -231,7 +231,8 @@ class LiveImport {
   }
 
   // Checks the target databases early, before the source spends work on a full copy. Those that INFO omits are checked
-  // when their keys arrive. Returns the target of the first one, or of database 0 if the source has no keys.
+  // when their keys arrive. Returns the target of the first one. If the source has no keys, the first --db counts, or
+  // else database 0.
   Result<uint64_t> check_databases(ImportProgress& following) const {
     CAIRN_TRY(SourceClient client, SourceClient::connect_and_log_in(job_.source, job_.source.address));
     CAIRN_TRY(const std::string listing, client.info("keyspace"));
@@ -239,7 +240,8 @@ class LiveImport {
     const auto target_of = [&](uint64_t own) { return chosen.contains(own) ? chosen.at(own) : own; };
     const auto listed = parse_listed_databases(listing);
     for (const uint64_t own : listed) CAIRN_TRY_VOID(following.check_database_empty_and_unclaimed(target_of(own)));
-    return target_of(listed.empty() ? 0 : *listed.begin());
+    if (!listed.empty()) return target_of(*listed.begin());
+    return chosen.empty() ? 0 : chosen.begin()->second;
   }
 
   // The spool may be left from a run that was aborted, or that wrote to another cluster. Libraries with its texts may
@@ -249,7 +251,9 @@ class LiveImport {
     ReplicationSpool& spool = *spools_[0];
     if (!spool.state().run.starts_with(following.run())) CAIRN_TRY_VOID(spool.persist_libraries({}));
     const auto save = [&following, &spool, first_database](const LibraryHashes& libraries) -> Result<void> {
-      if (!following.resumes()) CAIRN_TRY_VOID(following.attach_database(first_database));
+      // A source without keys may never need this database, so the import does not fail if it is in use.
+      if (!following.has_attached_database() && following.check_database_empty_and_unclaimed(first_database))
+        CAIRN_TRY_VOID(following.attach_database(first_database));
       return spool.persist_libraries(libraries);
     };
     return CodeReplay(job_.target, spool.libraries(), save);

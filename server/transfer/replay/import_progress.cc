@@ -159,6 +159,10 @@ Result<void> ImportProgress::check_shares_no_keyspace(uint64_t database) const {
   return {};
 }
 
+bool ImportProgress::has_attached_database() const {
+  return std::ranges::any_of(databases_, [this](const auto& one) { return is_attached(one.first); });
+}
+
 // A keyspace can give a prefix away until it is fenced, so the rules are read again behind each new fence.
 Result<void> ImportProgress::attach_database(uint64_t database) {
   if (ready_.contains(database) && is_attached(database)) return {};

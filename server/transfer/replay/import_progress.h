@@ -53,6 +53,7 @@ class ImportProgress {
   Result<void> check_database_empty_and_unclaimed(uint64_t database);
   // Assigns the database to this import. send_write_at_position() and read_ignoring_expiry() call this themselves.
   Result<void> attach_database(uint64_t database);
+  bool has_attached_database() const;
   const PrefixRules& rules() const { return rules_; }  // Those of an attached database no longer change.
   bool has_passed(uint64_t position) const { return position <= passed_; }
 

@@ -346,7 +346,7 @@ def shared_library_and_files(workspace):
 
 
 def shared_library_and_spools(workspace):
-    """A spool is used for two clusters in turn. Only the import that has loaded a library deletes it, also without any key."""
+    """A spool is used for two clusters in turn. Only the import that has loaded a library deletes it."""
     sharing, other = (Cluster(workspace.sub(name), 1, FEW_RANGES).start().nodes[0] for name in ("sharing", "other"))
     load, flush = ("FUNCTION", "LOAD", LIBRARY), ("FUNCTION", "FLUSH")
     with redis(workspace) as old, sharing.client_connection() as shared, other.client_connection() as imported:
@@ -362,6 +362,24 @@ def shared_library_and_spools(workspace):
             follow_for_a_while(workspace, old, sharing, flush)
             expect(len(shared("FUNCTION", "LIST")) == 1, "the import has deleted the cluster's own library")
             run_all(imported, [flush])
+
+
+def libraries_before_keys(workspace):
+    """A source without keys loads a library. The import holds one database, so that it can resume, but none that is in use."""
+    key, load = ("SET", "k", 1), ("FUNCTION", "LOAD", LIBRARY)
+    cases = (((), [], [load], [0]), (("--db", "3=5"), [], [load], [5]), ((), [], [("SELECT", 3), key, load], [3]), ((), [key], [load], []))
+    for number, (options, own, commands, expected) in enumerate(cases):
+        node = Cluster(workspace.sub("case%d" % number), 1, FEW_RANGES).start().nodes[0]
+        with redis(workspace) as old, node.client_connection() as new, following(workspace, old, to(node), *options) as importer:
+            try:
+                run_all(new, own)
+                wait_for(lambda: b"state=online" in old("INFO", "replication"), "a replica")  # caught_up() would write a key.
+                run_all(old, commands)
+                wait_for(lambda: new("FUNCTION", "LIST") or importer.poll() is not None, "the library")
+                held = [database for database, _, import_id in new("CAIRN.IMPORT", "LIST") if import_id]
+                expect(held == expected and importer.poll() is None, "case %d holds %s: %s" % (number, held, said(workspace)))
+            finally:
+                importer.kill()
 
 
 def library_names_collide(workspace):
@@ -550,6 +568,7 @@ def main():
     runner.check("following_own_libraries_stay", own_libraries_stay)
     runner.check("following_shared_library_and_files", shared_library_and_files)
     runner.check("following_shared_library_and_spools", shared_library_and_spools)
+    runner.check("following_libraries_before_keys", libraries_before_keys)
     runner.check("following_library_names_collide", library_names_collide)
     runner.check("following_beginning_again", beginning_again)
     runner.check("following_recipes", recipes)
