@@ -400,7 +400,7 @@ class KeyspaceGrant {
         record.replication_factor != 0 ? record.replication_factor : directory_.cluster()->replication_factor;
     const size_t wanted = std::min(asked, places.nodes());
     if (2 * places.reached() <= wanted)
-      return keyspace_request_error("only {} nodes answer, too few for {} replicas", places.reached(), wanted);
+      return keyspace_request_error("too few nodes answer for {} replicas: only {}", wanted, places.reached());
     const TwoZones zones = two_zones_of(facts_);
     const sharding::ZoneQuotas quotas = id == kCursorKeyspace
                                             ? zones.quotas(id)
