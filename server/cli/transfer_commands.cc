@@ -184,17 +184,13 @@ Result<transfer::ImportProgress> open_resumable_file_import(Transfer& job) {
             transfer::ImportProgress::resume_or_prepare_import(
                 job.target, fmt::format("file{:016x}", hash64(facts, job.plan.digest))));
   for (const auto& [from, to] : job.plan.databases) CAIRN_TRY_VOID(following.check_database_empty_and_unclaimed(to));
-  if (!following.resumes() && !job.plan.changed_library.empty())
-    return transfer::library_exists_error(job.plan.changed_library);
   return following;
 }
 
 Result<void> replay_file_into_cluster(Transfer& job, transfer::ImportProgress& progress,
                                       transfer::LeftOutKeys& left_out) {
   for (const auto& [from, to] : job.plan.databases) CAIRN_TRY_VOID(progress.attach_database(to));
-  transfer::LibraryHashes replaceable = job.plan.replaced_libraries;
-  if (progress.resumes()) replaceable.insert_range(job.plan.known_libraries);
-  transfer::CodeReplay code(job.target, std::move(replaceable));
+  transfer::CodeReplay code(job.target, job.plan.replaced_libraries);
   CAIRN_TRY_VOID(code.load_libraries_and_scripts(job.plan));
   transfer::Replay replay(job.target, progress, job.plan, left_out, code);
   CAIRN_TRY_VOID(job.pass("importing", replay));

@@ -3,7 +3,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <ranges>
 
 #include "base/ascii.h"
 #include "base/checksum.h"
@@ -132,12 +131,6 @@ Result<void> check_target_eviction_disabled(Target& target, const Plan& plan) {
   return {};
 }
 
-Error library_exists_error(const std::string& name) {
-  return unsupported_import_error(fmt::format(
-      "the library {} exists in the cluster, and the file may replace or delete it. --existing replace allows that",
-      quote_and_truncate_name(name)));
-}
-
 Result<void> ImportSurvey::take_key_piece(const Piece& piece) {
   const Key& key = piece.key;
   if (plan_.left_out.contains(key.offset)) return {};
@@ -235,13 +228,24 @@ Result<void> ImportSurvey::take_command(const Command& command) {
   if (replay_action.kind == ReplayAction::Kind::kSwap)
     std::swap(first_number(replay_action.database), first_number(replay_action.other.value_or(0)));
   CAIRN_TRY_VOID(check_command_and_extend_plan(command, replay_action));
-  if (replay_action.kind != ReplayAction::Kind::kCode) return {};
-  const Result<LibraryTexts> loaded = libraries_loaded_by(command.words);
-  if (!loaded) return with_context(loaded.error(), command.describe_with_location());
-  for (const auto& [name, text] : *loaded) library_versions_[name].insert(text);
-  if (flushes_libraries(command.words)) flushes_libraries_ = true;
-  if (equals_ignoring_case(command.words[1], "DELETE")) deleted_libraries_.insert(command.words[2]);
-  return {};
+  if (ascii_lower(command.words[0]).starts_with("fcall")) calls_functions_ = true;
+  if (!changes_libraries(command, replay_action)) return {};
+  const Result<void> applied = apply_to_planned_libraries(command.words);
+  return applied ? applied : with_context(applied.error(), command.describe_with_location());
+}
+
+// A file's FUNCTION commands change only the plan, and the import loads what is left after the last one. If it replayed
+// them, a run that resumes could not tell its own libraries from an application's, and would delete those.
+// Redis logs the writes of a function instead of its call, so only a file from elsewhere could need an earlier text.
+Result<void> ImportSurvey::apply_to_planned_libraries(std::span<const std::string> words) {
+  const LibraryTexts called = calls_functions_ ? plan_.libraries : LibraryTexts();
+  CAIRN_TRY(const LibraryTexts loaded, libraries_loaded_by(words));
+  if (flushes_libraries(words)) plan_.libraries.clear();
+  if (equals_ignoring_case(words[1], "DELETE")) plan_.libraries.erase(words[2]);
+  for (const auto& [name, text] : loaded) plan_.libraries[name] = text;
+  if (std::ranges::includes(plan_.libraries, called)) return {};
+  return unsupported_import_error(
+      "it changes a library after an FCALL. Load the file into Redis, and import an RDB file of that server");
 }
 
 Result<void> ImportSurvey::take_definition(const Command& definition) {
@@ -323,7 +327,6 @@ Result<void> ImportSurvey::take_script_or_library(Code kind, std::string_view te
     return skip_or_reject_unsupported(nullptr,
                                       fmt::format("a library that does not load ({})", library.error().message));
   plan_.libraries[library->name] = lua::without_byte_order_mark(text);
-  library_versions_[library->name].insert(plan_.libraries[library->name]);
   return {};
 }
 
@@ -358,31 +361,18 @@ Result<Plan> ImportSurvey::validate_and_take_plan() {
   return std::move(plan_);
 }
 
-// Requires: `text` is one of those that the source has for the library.
-bool ImportSurvey::may_displace_library(const std::string& name, const std::string& text) const {
-  if (plan_.commands == 0) return false;
-  if (flushes_libraries_ || deleted_libraries_.contains(name) || library_versions_.at(name).size() > 1) return true;
-  return std::ranges::any_of(library_versions_ | std::views::values | std::views::join, [&](const std::string& other) {
-    return other != text && share_a_function_name(text, other);
-  });
-}
-
-// A library with one of the source's texts is no obstacle, because an earlier run of the import may have loaded it.
+// A library with the source's text is no obstacle, because an earlier run of the import may have loaded it.
 Result<void> ImportSurvey::check_libraries_absent_in_target() {
-  if (library_versions_.empty() || choices_.only_compares) return {};
+  if (plan_.libraries.empty() || choices_.only_compares) return {};
   CAIRN_TRY(const LibraryTexts present, fetch_function_libraries(target_));
   for (const auto& [name, text] : present) {
-    if (!library_versions_.contains(name)) continue;
+    if (!plan_.libraries.contains(name) || plan_.libraries.at(name) == text) continue;
     if (choices_.existing_libraries == Existing::kReplace) {
       plan_.replaced_libraries.insert(hash64(text));
-    } else if (library_versions_.at(name).contains(text)) {
-      plan_.known_libraries.insert(hash64(text));
-      if (may_displace_library(name, text)) plan_.changed_library = name;
-    } else if (choices_.existing_libraries == Existing::kSkip && plan_.commands == 0) {
+    } else if (choices_.existing_libraries == Existing::kSkip) {
       warn("another library of the same name is kept: " + name);
       plan_.libraries.erase(name);
     } else {
-      if (plan_.commands != 0) return library_exists_error(name);
       return unsupported_import_error(
           fmt::format("another library {} {}", quote_and_truncate_name(name), kExistsAdvice));
     }

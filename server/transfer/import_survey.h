@@ -47,14 +47,9 @@ struct Plan {
   // They are written before the entries. A large stream that is not listed gets rdb::stream_metadata_restore_payloads()
   // after its entries.
   std::map<uint64_t, std::string> groups;
-  LibraryTexts libraries;            // The function libraries that the source has before its first command.
+  // The function libraries of a running source's full copy, or those that a file has after its last command.
+  LibraryTexts libraries;
   LibraryHashes replaced_libraries;  // The libraries of the cluster that the operator lets the source replace.
-  // The libraries of the cluster that have one of the texts that the source has for them. If the import resumes,
-  // it has loaded them itself.
-  LibraryHashes known_libraries;
-  // One of those that the source may replace or delete, or empty. A first run refuses it, because a resumed import
-  // could not tell it from a library of its own.
-  std::string changed_library;
   std::vector<std::string> scripts;
   // The numbers of keys that are to be written, and of keys that have expired already.
   uint64_t keys = 0, due = 0;
@@ -95,7 +90,6 @@ inline constexpr std::string_view kUnfinished = "253402300799958";
 bool expiry_reply_means_key_exists(std::string_view expiry);
 inline bool is_due(uint64_t expire_ms, const Clock& clock) { return expire_ms != 0 && expire_ms <= clock.wall_ms(); }
 
-Error library_exists_error(const std::string& name);  // For a file with commands, which cannot skip a library.
 // Fails if a keyspace of the plan evicts keys. It could evict a large key between two of its pieces.
 Result<void> check_target_eviction_disabled(Target& target, const Plan& plan);
 
@@ -138,7 +132,7 @@ class ImportSurvey final : public Sink {
   Result<void> check_rule_keys_are_colocated(const Command& rule);
   Result<void> check_key_absent_in_target(const Key& key);
   Result<void> fetch_prefix_rules();
-  bool may_displace_library(const std::string& name, const std::string& text) const;
+  Result<void> apply_to_planned_libraries(std::span<const std::string> words);
   Result<void> check_libraries_absent_in_target();
   Result<void> check_key_against_prefix_rules(const Key& key);
 
@@ -147,10 +141,7 @@ class ImportSurvey final : public Sink {
   const Choices& choices_;
   const Clock& clock_;
   Plan plan_;
-  // Maps the name of a library to each text that the source has for it, at any time.
-  std::map<std::string, std::set<std::string>> library_versions_;
-  std::set<std::string> deleted_libraries_;
-  bool flushes_libraries_ = false;
+  bool calls_functions_ = false;  // The file has had an FCALL.
   // Maps a keyspace to the first key that a prefix rule sends there, for use in an error.
   std::map<uint64_t, std::string> diverted_;
   std::set<uint64_t>

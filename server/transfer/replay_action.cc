@@ -54,6 +54,10 @@ ReplayAction replay_action_of(const Command& command) {
   return {has_keys ? kApply : kUnknown, &spec, command.database};
 }
 
+bool changes_libraries(const Command& command, const ReplayAction& replay_action) {
+  return replay_action.kind == ReplayAction::Kind::kCode && equals_ignoring_case(command.words[0], "FUNCTION");
+}
+
 std::string unsupported_type_of_command(std::string_view command) {
   constexpr auto kModules = std::to_array<std::pair<std::string_view, std::string_view>>({{"json.", "ReJSON-RL"},
                                                                                           {"bf.", "MBbloom--"},

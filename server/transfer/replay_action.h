@@ -34,6 +34,7 @@ struct ReplayAction {
 };
 
 ReplayAction replay_action_of(const Command& command);
+bool changes_libraries(const Command& command, const ReplayAction& replay_action);
 
 // Returns the type of the key of a command in lower case, as the reason to leave it out, or nothing if it is unknown.
 std::string unsupported_type_of_command(std::string_view command);

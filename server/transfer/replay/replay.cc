@@ -78,7 +78,8 @@ Result<void> Replay::take_command(const Command& command) {
   const ReplayAction replay_action = replay_action_of(command);
   if (replay_action.kind == ReplayAction::Kind::kUnknown && !can_omit_by_name(command.words))
     return Error{ErrorCode::kCorruption, "the file has changed since it was checked"};
-  return replay_command(command, replay_action, position_++);
+  const uint64_t position = position_++;
+  return changes_libraries(command, replay_action) ? Result<void>() : replay_command(command, replay_action, position);
 }
 
 Result<void> Replay::replay_command(const Command& command, const ReplayAction& replay_action, uint64_t position) {

@@ -35,7 +35,8 @@ class Replay final : public Sink {
 
   Result<void> take_key_piece(const Piece& piece) override;
   Result<void> take_definition(const Command& definition) override;
-  // Ignores commands beyond the number that the first pass over the source has seen.
+  // Takes a command of a file. It ignores those beyond the number that the first pass has seen, and FUNCTION commands,
+  // whose result is in Plan::libraries.
   Result<void> take_command(const Command& command) override;
   size_t command_bytes_max() const override { return plan_.command_bytes; }
   Result<void> replay_command(const Command& command, const ReplayAction& replay_action, uint64_t position);

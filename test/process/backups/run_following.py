@@ -322,7 +322,7 @@ def follow_for_a_while(workspace, old, node, *commands):
 
 
 def shared_library_and_files(workspace):
-    """The cluster has a library with the file's text. A file that may delete it is refused, because a second run would do so."""
+    """The cluster has a library with the file's text. No run deletes it, whether it was there before the first one or came later."""
     node = Cluster(workspace.path, 1, FEW_RANGES).start().nodes[0]
     file = Path(workspace.path, "file")
 
@@ -333,16 +333,56 @@ def shared_library_and_files(workspace):
         file.write_bytes(b"".join(encode(*words) for words in (("SET", "k", 1), *commands)))
 
     with node.client_connection() as new:
+        def expect_libraries(*names):
+            present = sorted(library[1].decode() for library in new("FUNCTION", "LIST"))
+            expect(present == list(names), "the cluster has the libraries %s" % present)
+
         shared, empty = load("shared", "f"), new("FUNCTION", "DUMP")
+        for removal in ("FUNCTION", "DELETE", "shared"), ("FUNCTION", "FLUSH"), ("FUNCTION", "RESTORE", empty, "FLUSH"):
+            write(shared, removal, ("LPUSH", "k", 1))  # LPUSH fails, which leaves an import that the next run resumes.
+            cairnd("import", to(node), file, code=1, says="WRONGTYPE")
+            expect_libraries()
+            run_all(new, [shared])
+            cairnd("import", to(node), file, code=1, says="WRONGTYPE")
+            expect_libraries("shared")
+            cairnd("import", to(node), "--abort")
+            write(shared, removal, load("other", "g"))
+            cairnd("import", to(node), file)
+            expect_libraries("other", "shared")
+            run_all(new, [("FLUSHALL",), ("FUNCTION", "FLUSH")])
+
         run_all(new, [shared])
-        for command in ("FUNCTION", "DELETE", "shared"), ("FUNCTION", "FLUSH"), ("FUNCTION", "RESTORE", empty, "FLUSH"), load("other", "f"):
-            write(command, ("LPUSH", "k", 1), shared)  # LPUSH fails, which leaves an import that the next run resumes.
-            outputs = [cairnd("import", to(node), file, code=1) for _ in range(2)]
-            expect([library[1] for library in new("FUNCTION", "LIST")] == [b"shared"], "the import has deleted the library")
-            expect(all("library 'shared' exists" in output for output in outputs) and new("DBSIZE") == 0, str(outputs))
-        write(shared, load("other", "g"), ("FUNCTION", "DELETE", "other"))
+        write(shared, ("FUNCTION", "DELETE", "shared"), load("other", "f"))
+        for _ in range(2):
+            cairnd("import", to(node), file, code=1, says="Function f already exists")
+            expect_libraries("shared")
+        cairnd("import", to(node), "--abort")
+
+        # A file without keys holds no database, so its second run is a new import.
+        file.write_bytes(encode(*load("alone", "g")) + encode(*load("alone", "h")))
+        for _ in range(2):
+            cairnd("import", to(node), file)
+            expect(new("FCALL", "h", 0) == 1, "the last text of the library")
+
+
+def file_calls_functions(workspace):
+    """Redis writes no FCALL into its files. One from elsewhere runs, unless the library changes after it."""
+    node = Cluster(workspace.path, 1, FEW_RANGES).start().nodes[0]
+    file = Path(workspace.path, "file")
+
+    def load(name, step):
+        return encode("FUNCTION", "LOAD", "REPLACE", "#!lua name=%s\nredis.register_function('%s', function(keys) "
+                      "return redis.call('INCRBY', keys[1], %d) end)" % (name, name, step))
+
+    commands = load("f", 1) + load("f", 2) + encode("FCALL", "f", 1, "k") + load("g", 10) + encode("FCALL", "g", 1, "k")
+    with node.client_connection() as new:
+        for change in load("f", 3), encode("FUNCTION", "DELETE", "g"):
+            file.write_bytes(commands + change)
+            cairnd("import", to(node), file, code=1, says="changes a library after an FCALL")
+            expect(content(new) == {"libraries": []}, "a refused import has written")
+        file.write_bytes(commands)
         cairnd("import", to(node), file)
-        expect([library[1] for library in new("FUNCTION", "LIST")] == [b"shared"], "the libraries after the import")
+        expect(new("GET", "k") == b"12", "the functions have made %s" % new("GET", "k"))
 
 
 def shared_library_and_spools(workspace):
@@ -398,10 +438,12 @@ def library_names_collide(workspace):
         run_all(new, [load("followed", 1)])
         run_all(old, [load("copied", 2), load("copied", 3), ("SET", "k", 1), ("PING",)])
         files = Path(old("CONFIG", "GET", "dir")[1].decode(), "appendonlydir")
-        for own, options in (1, ()), (1, ("--existing", "skip")), (2, ()):
+        for own in 1, 2:
             run_all(new, [load("copied", own)])
-            output = cairnd("import", to(node), files, *options, code=1)
-            expect("library 'copied' exists" in output and new("FCALL", "copied", 0) == own and new("DBSIZE") == 0, output)
+            cairnd("import", to(node), files, code=1, says="library 'copied' exists")
+            expect(new("FCALL", "copied", 0) == own and new("DBSIZE") == 0, "a refused import has written")
+        cairnd("import", to(node), files, "--existing", "skip", says="library of the same name is kept")
+        expect(new("FCALL", "copied", 0) == 2 and new("DEL", "k") == 1, "--existing skip has replaced the library, or lost the key")
         cairnd("import", to(node), files, "--existing", "replace")
         expect(new("FCALL", "copied", 0) == 3, "--existing replace has kept the library")
 
@@ -567,6 +609,7 @@ def main():
     runner.check("following_kills", lambda workspace: live_under_kills(workspace, ("importer", "link", "split", "importer", "leader")))
     runner.check("following_own_libraries_stay", own_libraries_stay)
     runner.check("following_shared_library_and_files", shared_library_and_files)
+    runner.check("following_file_calls_functions", file_calls_functions)
     runner.check("following_shared_library_and_spools", shared_library_and_spools)
     runner.check("following_libraries_before_keys", libraries_before_keys)
     runner.check("following_library_names_collide", library_names_collide)
