@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <utility>
 
 #include "base/ascii.h"
 #include "base/checksum.h"
@@ -29,6 +30,22 @@ constexpr std::string_view kExistsAdvice =
 constexpr std::string_view kRuleApart = " between two slots of a keyspace without the sharding whole";
 
 Error unsupported_import_error(std::string why) { return {ErrorCode::kUnsupported, std::move(why)}; }
+
+// The cluster would refuse the second library only after the import has written keys, and replaced other libraries.
+Result<void> check_function_names_differ(const LibraryTexts& libraries) {
+  std::map<std::string, std::string> library_of;
+  for (const auto& [name, text] : libraries) {
+    for (const std::string& function : function_names_of(text)) {
+      const auto [owner, is_new] = library_of.try_emplace(function, name);
+      if (is_new) continue;
+      return unsupported_import_error(fmt::format(
+          "the libraries {} and {} would both have the function {}. Remove one with FUNCTION DELETE, or rename the "
+          "function",
+          quote_and_truncate_name(owner->second), quote_and_truncate_name(name), quote_and_truncate_name(function)));
+    }
+  }
+  return {};
+}
 
 bool fits_target_size_limits(const Piece& piece, const TargetFacts& facts) {
   size_t longest = piece.key.name.size(), all = longest + piece.whole.size() + 16 * kItemBytes;
@@ -228,7 +245,7 @@ Result<void> ImportSurvey::take_command(const Command& command) {
   if (replay_action.kind == ReplayAction::Kind::kSwap)
     std::swap(first_number(replay_action.database), first_number(replay_action.other.value_or(0)));
   CAIRN_TRY_VOID(check_command_and_extend_plan(command, replay_action));
-  if (ascii_lower(command.words[0]).starts_with("fcall")) calls_functions_ = true;
+  if (ascii_lower(command.words[0]).starts_with("fcall")) is_after_fcall_ = true;
   if (!changes_libraries(command, replay_action)) return {};
   const Result<void> applied = apply_to_planned_libraries(command.words);
   return applied ? applied : with_context(applied.error(), command.describe_with_location());
@@ -238,12 +255,12 @@ Result<void> ImportSurvey::take_command(const Command& command) {
 // them, a run that resumes could not tell its own libraries from an application's, and would delete those.
 // Redis logs the writes of a function instead of its call, so only a file from elsewhere could need an earlier text.
 Result<void> ImportSurvey::apply_to_planned_libraries(std::span<const std::string> words) {
-  const LibraryTexts called = calls_functions_ ? plan_.libraries : LibraryTexts();
+  if (std::exchange(is_after_fcall_, false)) called_libraries_ = plan_.libraries;
   CAIRN_TRY(const LibraryTexts loaded, libraries_loaded_by(words));
   if (flushes_libraries(words)) plan_.libraries.clear();
   if (equals_ignoring_case(words[1], "DELETE")) plan_.libraries.erase(words[2]);
   for (const auto& [name, text] : loaded) plan_.libraries[name] = text;
-  if (std::ranges::includes(plan_.libraries, called)) return {};
+  if (std::ranges::includes(plan_.libraries, called_libraries_)) return {};
   return unsupported_import_error(
       "it changes a library after an FCALL. Load the file into Redis, and import an RDB file of that server");
 }
@@ -370,6 +387,12 @@ Result<void> ImportSurvey::check_libraries_absent_in_target() {
     if (choices_.existing_libraries == Existing::kReplace) {
       plan_.replaced_libraries.insert(hash64(text));
     } else if (choices_.existing_libraries == Existing::kSkip) {
+      if (is_after_fcall_ || called_libraries_.contains(name)) {
+        return unsupported_import_error(
+            fmt::format("another library {} exists in the cluster, and the file's FCALL may need its own. --existing "
+                        "replace loads it",
+                        quote_and_truncate_name(name)));
+      }
       warn("another library of the same name is kept: " + name);
       plan_.libraries.erase(name);
     } else {
@@ -377,7 +400,9 @@ Result<void> ImportSurvey::check_libraries_absent_in_target() {
           fmt::format("another library {} {}", quote_and_truncate_name(name), kExistsAdvice));
     }
   }
-  return {};
+  LibraryTexts after_import = plan_.libraries;
+  after_import.insert_range(present);
+  return check_function_names_differ(after_import);
 }
 
 }  // namespace cairn::server::transfer

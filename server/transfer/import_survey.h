@@ -141,7 +141,8 @@ class ImportSurvey final : public Sink {
   const Choices& choices_;
   const Clock& clock_;
   Plan plan_;
-  bool calls_functions_ = false;  // The file has had an FCALL.
+  LibraryTexts called_libraries_;  // The libraries that the file had at its last FCALL.
+  bool is_after_fcall_ = false;    // The file has had an FCALL since its last FUNCTION command.
   // Maps a keyspace to the first key that a prefix rule sends there, for use in an error.
   std::map<uint64_t, std::string> diverted_;
   std::set<uint64_t>

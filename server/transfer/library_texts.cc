@@ -2,8 +2,6 @@
 
 #include <fmt/format.h>
 
-#include <algorithm>
-
 #include "base/ascii.h"
 #include "server/commands/dump/rdb_value.h"
 #include "server/commands/scripting/function_libraries.h"
@@ -52,11 +50,12 @@ bool flushes_libraries(std::span<const std::string> words) {
   return is(0, "FUNCTION") && (is(1, "FLUSH") || (is(1, "RESTORE") && is(words.size() - 1, "FLUSH")));
 }
 
-bool share_a_function_name(std::string_view text, std::string_view other_text) {
-  const auto one = lua::load_library_for_validation(text), other = lua::load_library_for_validation(other_text);
-  return one && other && std::ranges::any_of(one->functions, [&](const lua::Function& function) {
-           return std::ranges::contains(other->functions, function.name, &lua::Function::name);
-         });
+std::set<std::string> function_names_of(std::string_view text) {
+  std::set<std::string> names;
+  if (const auto library = lua::load_library_for_validation(text)) {
+    for (const lua::Function& function : library->functions) names.insert(ascii_lower(function.name));
+  }
+  return names;
 }
 
 }  // namespace cairn::server::transfer

@@ -17,6 +17,7 @@ Result<LibraryTexts> fetch_function_libraries(Target& target);
 // Returns what a FUNCTION LOAD or FUNCTION RESTORE brings, and nothing for the other FUNCTION and SCRIPT commands.
 Result<LibraryTexts> libraries_loaded_by(std::span<const std::string> words);
 bool flushes_libraries(std::span<const std::string> words);
-bool share_a_function_name(std::string_view text, std::string_view other_text);
+// The names are in lower case, because the cluster ignores their case. A text that does not load has none.
+std::set<std::string> function_names_of(std::string_view text);
 
 }  // namespace cairn::server::transfer

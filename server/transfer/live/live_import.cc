@@ -246,14 +246,23 @@ class LiveImport {
 
   // The spool may be left from a run that was aborted, or that wrote to another cluster. Libraries with its texts may
   // then belong to an application, so its record counts only for the run that the cluster has. The cluster knows a run
-  // only by its databases, so one of them is attached before the first library is loaded.
+  // only by its databases, so one of them is attached before the first library is loaded, unless it is in use.
   Result<CodeReplay> make_code_replay(ImportProgress& following, uint64_t first_database) const {
     ReplicationSpool& spool = *spools_[0];
-    if (!spool.state().run.starts_with(following.run())) CAIRN_TRY_VOID(spool.persist_libraries({}));
+    if (!spool.state().run.starts_with(following.run()) && !spool.libraries().empty()) {
+      job_.tell(
+          "warning: the cluster does not know the spool's earlier run, so the function libraries of that run are "
+          "neither replaced nor deleted");
+      CAIRN_TRY_VOID(spool.persist_libraries({}));
+    }
     const auto save = [&following, &spool, first_database](const LibraryHashes& libraries) -> Result<void> {
-      // A source without keys may never need this database, so the import does not fail if it is in use.
-      if (!following.has_attached_database() && following.check_database_empty_and_unclaimed(first_database))
-        CAIRN_TRY_VOID(following.attach_database(first_database));
+      if (!following.has_attached_database()) {
+        // A source without keys may never need this database, so the import does not fail if it is in use.
+        const Result<void> free = following.check_database_empty_and_unclaimed(first_database);
+        const bool is_in_use =
+            !free && (free.error().code == ErrorCode::kInUse || free.error().code == ErrorCode::kAlreadyExists);
+        if (!is_in_use) CAIRN_TRY_VOID(free ? following.attach_database(first_database) : free);
+      }
       return spool.persist_libraries(libraries);
     };
     return CodeReplay(job_.target, spool.libraries(), save);

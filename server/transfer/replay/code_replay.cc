@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+
 #include "base/checksum.h"
 #include "server/resp/error_texts.h"
 
@@ -51,16 +53,30 @@ Result<void> CodeReplay::load_library(const std::string& name, const std::string
   if (present.contains(name) && present.at(name) == text) return {};
   // No two libraries may have a function of one name. After a restart, or from another shard, the cluster may already
   // have the library to which the source moves a function later. The later command loads it again.
+  const std::set<std::string> functions = function_names_of(text);
+  const auto is_needed = [&](const std::string& function) { return functions.contains(function); };
   for (const auto& [other, other_text] : present) {
-    if (other != name && is_of_source(other_text) && share_a_function_name(text, other_text))
+    if (other != name && is_of_source(other_text) && std::ranges::any_of(function_names_of(other_text), is_needed))
       CAIRN_TRY_VOID(delete_library(other, other_text));
   }
   of_source_.insert(hash64(text));
   CAIRN_TRY_VOID(save());
+  if (!present.contains(name)) return add_library(name, text);
   CAIRN_TRY_VOID(send({"FUNCTION", "LOAD", "REPLACE", text}));
-  if (!present.contains(name)) return {};
   of_source_.erase(hash64(present.at(name)));
   return save();
+}
+
+// An application may have taken the name since the cluster's libraries were fetched, so this sends no REPLACE. A
+// request that was sent twice then fails, although the library is there.
+Result<void> CodeReplay::add_library(const std::string& name, const std::string& text) {
+  Result<void> loaded = send({"FUNCTION", "LOAD", text});
+  if (loaded || loaded.error().code == ErrorCode::kUnavailable) return loaded;
+  CAIRN_TRY(const LibraryTexts present, fetch_function_libraries(target_));
+  if (present.contains(name) && present.at(name) == text) return {};
+  of_source_.erase(hash64(text));
+  CAIRN_TRY_VOID(save());
+  return loaded;
 }
 
 Result<void> CodeReplay::delete_libraries(std::optional<std::string_view> only) {

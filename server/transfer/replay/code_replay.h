@@ -28,6 +28,7 @@ class CodeReplay {
   Result<void> replay_words(const std::vector<std::string>& words);
   Result<void> load_libraries(const LibraryTexts& libraries);
   Result<void> load_library(const std::string& name, const std::string& text, const LibraryTexts& present);
+  Result<void> add_library(const std::string& name, const std::string& text);
   Result<void> delete_library(const std::string& name, const std::string& text);
   Result<void> send(const std::vector<std::string>& words);
   bool is_of_source(const std::string& text) const;

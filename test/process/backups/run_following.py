@@ -353,10 +353,20 @@ def shared_library_and_files(workspace):
 
         run_all(new, [shared])
         write(shared, ("FUNCTION", "DELETE", "shared"), load("other", "f"))
-        for _ in range(2):
-            cairnd("import", to(node), file, code=1, says="Function f already exists")
+        for choice in "fail", "skip", "replace":
+            cairnd("import", to(node), file, "--existing", choice, code=1, says="would both have the function 'f'")
             expect_libraries("shared")
-        cairnd("import", to(node), "--abort")
+            expect(new("DBSIZE") == 0, "a refused import has written")
+
+        # With --existing replace, a function may move to another library, but not take the name of an application's.
+        run_all(new, [load("app", "g")])
+        write(load("other", "F"), load("shared", "G"))
+        cairnd("import", to(node), file, "--existing", "replace", code=1, says="would both have the function 'g'")
+        expect_libraries("app", "shared")
+        run_all(new, [("FUNCTION", "DELETE", "app")])
+        cairnd("import", to(node), file, "--existing", "replace")
+        expect_libraries("other", "shared")
+        run_all(new, [("FLUSHALL",), ("FUNCTION", "FLUSH")])
 
         # A file without keys holds no database, so its second run is a new import.
         file.write_bytes(encode(*load("alone", "g")) + encode(*load("alone", "h")))
@@ -374,14 +384,16 @@ def file_calls_functions(workspace):
         return encode("FUNCTION", "LOAD", "REPLACE", "#!lua name=%s\nredis.register_function('%s', function(keys) "
                       "return redis.call('INCRBY', keys[1], %d) end)" % (name, name, step))
 
-    commands = load("f", 1) + load("f", 2) + encode("FCALL", "f", 1, "k") + load("g", 10) + encode("FCALL", "g", 1, "k")
+    commands = load("f", 1) + load("f", 2) + encode("FCALL", "f", 1, "k") + load("g", 5) + load("g", 10) + encode("FCALL", "g", 1, "k")
     with node.client_connection() as new:
         for change in load("f", 3), encode("FUNCTION", "DELETE", "g"):
             file.write_bytes(commands + change)
             cairnd("import", to(node), file, code=1, says="changes a library after an FCALL")
             expect(content(new) == {"libraries": []}, "a refused import has written")
         file.write_bytes(commands)
-        cairnd("import", to(node), file)
+        run_all(new, [("FUNCTION", "LOAD", "#!lua name=f\nredis.register_function('f', function() return 0 end)")])
+        cairnd("import", to(node), file, "--existing", "skip", code=1, says="FCALL may need its own")
+        cairnd("import", to(node), file, "--existing", "replace")
         expect(new("GET", "k") == b"12", "the functions have made %s" % new("GET", "k"))
 
 
@@ -399,6 +411,7 @@ def shared_library_and_spools(workspace):
         for _ in range(2):  # The second time, the cluster has an import with the spool's name.
             follow_for_a_while(workspace, old, other, flush, load, ("SET", "k", 1))
             follow_for_a_while(workspace, old, sharing)
+            expect("neither replaced nor deleted" in said(workspace), said(workspace))
             follow_for_a_while(workspace, old, sharing, flush)
             expect(len(shared("FUNCTION", "LIST")) == 1, "the import has deleted the cluster's own library")
             run_all(imported, [flush])

@@ -15,9 +15,9 @@ from harness.cluster import BINARY, expect, wait_for
 from harness.command_line import cairnd, cairnd_at
 from harness.operations import call
 from harness.recovery import lose
-from harness.resp import Error
+from harness.resp import Error, encode
 from harness.runner import Runner
-from harness.sample_data import SMALL_PIECES, every_type, to
+from harness.sample_data import LIBRARY, SMALL_PIECES, every_type, to
 
 UNIQUE_MAILS = ("FT.CREATE", "people", "PREFIX", 1, "person:", "SCOPE", "GLOBAL", "SCHEMA", "mail", "TAG", "UNIQUE")
 READS = ["GET key:1", "MGET key:1 key:2 key:3", "EXISTS key:1 key:2", "DBSIZE", "SCAN 0", "KEYS *", "RANDOMKEY", "CAIRN.WITH ONE GET key:1", "SET key:1 2"]
@@ -325,6 +325,19 @@ def a_write_before_the_fence(workspace):
     cairnd("import", to(site.asked), file, says="imported 1 command")
 
 
+def a_library_comes_first(workspace):
+    """An application loads a library while the import's request with one of that name is on its way."""
+    site = Place(workspace, "site", "main=" + workspace.sub("store"))
+    file = Path(workspace.path, "commands.aof")
+    file.write_bytes(encode("FUNCTION", "LOAD", LIBRARY))
+    for text, expected in (LIBRARY + " -- the application's", 1), (LIBRARY, 0):
+        with held_import(site, b"LOAD", file) as finish:
+            site.send([("FUNCTION", "LOAD", text)])
+            code, output = finish()
+        expect(code == expected and site.call("FUNCTION", "LIST", "WITHCODE")[0][-1] == text.encode(), output)
+        site.send([("FUNCTION", "FLUSH")])
+
+
 def an_abort_at_the_end(workspace):
     """The importer reports success only if its keys are there."""
     site, rdb = site_and_small_file(workspace, [("SET", "a", 1)])
@@ -439,7 +452,7 @@ def main():
     runner = Runner(__doc__)
     for check in (a_cancelled_restore, keys_of_a_deleted_keyspace, a_lost_safety_backup, indexes_come_before_writes, buckets_and_feeds,
                   interrupted_imports, a_large_key_comes_back, a_killed_importer, an_import_before_the_fence, a_write_before_the_fence,
-                  an_abort_at_the_end, a_rule_for_the_undo_log, an_undo_above_maxmemory, a_stray_key_that_does_not_fit,
+                  a_library_comes_first, an_abort_at_the_end, a_rule_for_the_undo_log, an_undo_above_maxmemory, a_stray_key_that_does_not_fit,
                   series_with_rules_are_not_replaced, another_user_stays_outside, a_recovery_during_a_load):
         runner.check("loads_" + check.__name__, check)
     runner.finish()
