@@ -151,7 +151,7 @@ Result<void> ClientPipeline::reconnect_and_resend() {
     return {};
   }
   open_.swap(again_);
-  for (const transfer::Request& request : open_) unsent_ += request.bytes;
+  for (const transfer::Request& request : open_) unsent_ += request.bytes_of_next_try();
   flush();
   return {};
 }

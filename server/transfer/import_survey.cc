@@ -38,6 +38,11 @@ Result<void> check_function_names_differ(const LibraryTexts& libraries) {
     for (const std::string& function : function_names_of(text)) {
       const auto [owner, is_new] = library_of.try_emplace(function, name);
       if (is_new) continue;
+      if (owner->second == name) {
+        return unsupported_import_error(
+            fmt::format("the library {} has two functions named {} that differ only in case. Rename one",
+                        quote_and_truncate_name(name), quote_and_truncate_name(function)));
+      }
       return unsupported_import_error(fmt::format(
           "the libraries {} and {} would both have the function {}. Remove one with FUNCTION DELETE, or rename the "
           "function",

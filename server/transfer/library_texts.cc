@@ -50,8 +50,8 @@ bool flushes_libraries(std::span<const std::string> words) {
   return is(0, "FUNCTION") && (is(1, "FLUSH") || (is(1, "RESTORE") && is(words.size() - 1, "FLUSH")));
 }
 
-std::set<std::string> function_names_of(std::string_view text) {
-  std::set<std::string> names;
+std::multiset<std::string> function_names_of(std::string_view text) {
+  std::multiset<std::string> names;
   if (const auto library = lua::load_library_for_validation(text)) {
     for (const lua::Function& function : library->functions) names.insert(ascii_lower(function.name));
   }

@@ -18,6 +18,6 @@ Result<LibraryTexts> fetch_function_libraries(Target& target);
 Result<LibraryTexts> libraries_loaded_by(std::span<const std::string> words);
 bool flushes_libraries(std::span<const std::string> words);
 // The names are in lower case, because the cluster ignores their case. A text that does not load has none.
-std::set<std::string> function_names_of(std::string_view text);
+std::multiset<std::string> function_names_of(std::string_view text);
 
 }  // namespace cairn::server::transfer

@@ -5,6 +5,7 @@
 #include <cstdio>
 #include <ranges>
 
+#include "base/assert.h"
 #include "base/units.h"
 #include "config/node_config.h"
 #include "server/client/retry.h"
@@ -19,6 +20,12 @@ Request& Request::add_command(std::initializer_list<std::string_view> words, std
   append_command(bytes, words, more);
   ++commands;
   return *this;
+}
+
+std::string_view Request::bytes_of_next_try() const {
+  if (!runs_at_most_once || !repeated) return bytes;
+  CAIRN_ASSERT(commands == 1);
+  return "*1\r\n$4\r\nPING\r\n";
 }
 
 bool Request::record_reply_and_check_retry(std::string_view reply) {

@@ -25,8 +25,12 @@ struct Request {
   std::function<Result<void>(std::string_view reply, bool repeated)> done = {};
   bool repeated = false;         // An earlier try may have run. The Target sets this.
   bool accepts_loading = false;  // The error LOADING goes to `done`, and is not waited out.
+  // For one command that must not run twice. After a try that may have run, PING is sent in its place, so that `done`
+  // is called with `repeated` once the cluster answers again.
+  bool runs_at_most_once = false;
 
   Request& add_command(std::initializer_list<std::string_view> words, std::span<const std::string> more = {});
+  std::string_view bytes_of_next_try() const;
   // Takes note of the reply to a try. Returns whether the reply is a transient error, which `done` does not get.
   bool record_reply_and_check_retry(std::string_view reply);
 };

@@ -44,7 +44,7 @@ void RestoreClient::start_executing_batch(Batch batch) {
   running_ = std::move(batch);
   if (running_.requests.empty()) return;
   LocalSession::RestoreBatch input{.commands = {}, .writes = writes_};
-  for (const transfer::Request& request : running_.requests) input.commands += request.bytes;
+  for (const transfer::Request& request : running_.requests) input.commands += request.bytes_of_next_try();
   const auto promise = std::make_shared<std::promise<Result<std::string>>>();
   replies_ = promise->get_future();
   backup_task_.node.loop.post([&node = backup_task_.node, weak = std::weak_ptr(backup_task_.session), job = job_,

@@ -8,6 +8,20 @@
 #include "server/resp/error_texts.h"
 
 namespace cairn::server::transfer {
+namespace {
+
+constexpr int kLostRepliesMax = 20;
+
+// Requires: `attempt` begins by fetching the libraries, which shows whether the unanswered change has taken effect.
+Result<void> repeat_after_lost_reply(const std::function<Result<void>()>& attempt) {
+  for (int lost = 1;; ++lost) {
+    Result<void> done = attempt();
+    if (done || done.error().code != ErrorCode::kOutcomeUnknown) return done;
+    if (lost == kLostRepliesMax) return Error{ErrorCode::kUnavailable, done.error().message};
+  }
+}
+
+}  // namespace
 
 Result<void> CodeReplay::load_libraries_and_scripts(const Plan& plan) {
   CAIRN_TRY_VOID(load_libraries(plan.libraries));
@@ -34,7 +48,11 @@ Result<void> CodeReplay::replay_words(const std::vector<std::string>& words) {
 
 Result<void> CodeReplay::load_libraries(const LibraryTexts& libraries) {
   if (libraries.empty()) return {};
-  CAIRN_TRY(const LibraryTexts present, fetch_function_libraries(target_));
+  return repeat_after_lost_reply([&] { return try_to_load_libraries(libraries); });
+}
+
+Result<void> CodeReplay::try_to_load_libraries(const LibraryTexts& libraries) {
+  CAIRN_TRY(LibraryTexts present, fetch_libraries_and_forget_absent());
   for (const auto& [name, text] : libraries) {
     if (!present.contains(name) || present.at(name) == text || is_of_source(present.at(name))) continue;
     return Error{ErrorCode::kInUse,
@@ -49,39 +67,48 @@ Result<void> CodeReplay::load_libraries(const LibraryTexts& libraries) {
   return {};
 }
 
-Result<void> CodeReplay::load_library(const std::string& name, const std::string& text, const LibraryTexts& present) {
+Result<void> CodeReplay::load_library(const std::string& name, const std::string& text, LibraryTexts& present) {
   if (present.contains(name) && present.at(name) == text) return {};
   // No two libraries may have a function of one name. After a restart, or from another shard, the cluster may already
   // have the library to which the source moves a function later. The later command loads it again.
-  const std::set<std::string> functions = function_names_of(text);
+  const std::multiset<std::string> functions = function_names_of(text);
   const auto is_needed = [&](const std::string& function) { return functions.contains(function); };
-  for (const auto& [other, other_text] : present) {
-    if (other != name && is_of_source(other_text) && std::ranges::any_of(function_names_of(other_text), is_needed))
-      CAIRN_TRY_VOID(delete_library(other, other_text));
+  for (auto next = present.begin(); next != present.end();) {
+    const auto other = next++;
+    const auto& [other_name, other_text] = *other;
+    if (other_name != name && is_of_source(other_text) &&
+        std::ranges::any_of(function_names_of(other_text), is_needed)) {
+      CAIRN_TRY_VOID(delete_library(other_name, other_text));
+      present.erase(other);
+    }
   }
   of_source_.insert(hash64(text));
   CAIRN_TRY_VOID(save());
   if (!present.contains(name)) return add_library(name, text);
-  CAIRN_TRY_VOID(send({"FUNCTION", "LOAD", "REPLACE", text}));
+  CAIRN_TRY_VOID(change_library({"FUNCTION", "LOAD", "REPLACE", text}));
   of_source_.erase(hash64(present.at(name)));
   return save();
 }
 
-// An application may have taken the name since the cluster's libraries were fetched, so this sends no REPLACE. A
-// request that was sent twice then fails, although the library is there.
+// An application may have taken the name since the cluster's libraries were fetched, so this sends no REPLACE. If it
+// has loaded the same text, the import can go on, but the library is the application's.
 Result<void> CodeReplay::add_library(const std::string& name, const std::string& text) {
-  Result<void> loaded = send({"FUNCTION", "LOAD", text});
-  if (loaded || loaded.error().code == ErrorCode::kUnavailable) return loaded;
-  CAIRN_TRY(const LibraryTexts present, fetch_function_libraries(target_));
-  if (present.contains(name) && present.at(name) == text) return {};
+  Result<void> loaded = change_library({"FUNCTION", "LOAD", text});
+  if (loaded || loaded.error().code == ErrorCode::kUnavailable || loaded.error().code == ErrorCode::kOutcomeUnknown)
+    return loaded;
   of_source_.erase(hash64(text));
   CAIRN_TRY_VOID(save());
-  return loaded;
+  CAIRN_TRY(const LibraryTexts present, fetch_libraries_and_forget_absent());
+  return present.contains(name) && present.at(name) == text ? Result<void>() : loaded;
 }
 
 Result<void> CodeReplay::delete_libraries(std::optional<std::string_view> only) {
   if (of_source_.empty()) return {};
-  CAIRN_TRY(const LibraryTexts present, fetch_function_libraries(target_));
+  return repeat_after_lost_reply([&] { return try_to_delete_libraries(only); });
+}
+
+Result<void> CodeReplay::try_to_delete_libraries(std::optional<std::string_view> only) {
+  CAIRN_TRY(const LibraryTexts present, fetch_libraries_and_forget_absent());
   for (const auto& [name, text] : present) {
     if ((!only || name == *only) && is_of_source(text)) CAIRN_TRY_VOID(delete_library(name, text));
   }
@@ -89,15 +116,46 @@ Result<void> CodeReplay::delete_libraries(std::optional<std::string_view> only) 
 }
 
 Result<void> CodeReplay::delete_library(const std::string& name, const std::string& text) {
-  CAIRN_TRY_VOID(send({"FUNCTION", "DELETE", name}));
+  CAIRN_TRY_VOID(change_library({"FUNCTION", "DELETE", name}));
   of_source_.erase(hash64(text));
   return save();
 }
 
-// A library that is gone already is no error, because the request may have been sent twice.
+// An application may have replaced or deleted a library of the source. If it loads that text again later, the library
+// is its own.
+Result<LibraryTexts> CodeReplay::fetch_libraries_and_forget_absent() {
+  CAIRN_TRY(LibraryTexts present, fetch_function_libraries(target_));
+  LibraryHashes remaining;
+  for (const auto& [name, text] : present) {
+    if (is_of_source(text)) remaining.insert(hash64(text));
+  }
+  if (remaining != of_source_) {
+    of_source_ = std::move(remaining);
+    CAIRN_TRY_VOID(save());
+  }
+  return present;
+}
+
+// A library that is gone already is no error, because an application may have deleted it too.
+Result<void> CodeReplay::change_library(std::initializer_list<std::string_view> words) {
+  Result<void> outcome;
+  Request request{.runs_at_most_once = true};
+  request.add_command(words).done = [&](std::string_view reply, bool repeated) {
+    if (repeated) {
+      outcome = Error{ErrorCode::kOutcomeUnknown, "the cluster has not confirmed a change of a library"};
+    } else if (const auto parsed = flatten_reply(reply); !parsed && !is_error(reply, kNoSuchLibrary)) {
+      outcome = parsed.error();
+    }
+    return Result<void>();
+  };
+  CAIRN_TRY_VOID(target_.send(0, std::move(request)));
+  CAIRN_TRY_VOID(target_.wait_for_all_replies());
+  return outcome;
+}
+
 Result<void> CodeReplay::send(const std::vector<std::string>& words) {
   CAIRN_TRY(const std::string reply, target_.send_and_await_reply(0, std::move(Request().add_command({}, words))));
-  if (!is_error(reply, kNoSuchLibrary)) CAIRN_TRY_VOID(flatten_reply(reply));
+  CAIRN_TRY_VOID(flatten_reply(reply));
   return {};
 }
 

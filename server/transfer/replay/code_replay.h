@@ -11,7 +11,8 @@ namespace cairn::server::transfer {
 // texts that it has loaded, and replaces or deletes only libraries with such a text. A library that the cluster already
 // has with the source's text remains the cluster's own.
 //
-// These commands have no slot that could record their position, so they are sent in a form that is safe to repeat.
+// These commands have no slot that could record their position, so a resumed import may replay them again. A change of
+// a library is never resent without another look at the cluster, because an application may have taken its name since.
 class CodeReplay {
  public:
   // `save` gets the hashes before a text is loaded, and after one is gone. Without them, an import that resumes would
@@ -27,9 +28,14 @@ class CodeReplay {
  private:
   Result<void> replay_words(const std::vector<std::string>& words);
   Result<void> load_libraries(const LibraryTexts& libraries);
-  Result<void> load_library(const std::string& name, const std::string& text, const LibraryTexts& present);
+  Result<void> try_to_load_libraries(const LibraryTexts& libraries);
+  Result<void> try_to_delete_libraries(std::optional<std::string_view> only);
+  Result<void> load_library(const std::string& name, const std::string& text, LibraryTexts& present);
   Result<void> add_library(const std::string& name, const std::string& text);
   Result<void> delete_library(const std::string& name, const std::string& text);
+  Result<LibraryTexts> fetch_libraries_and_forget_absent();
+  // Fails with kOutcomeUnknown if the reply is lost.
+  Result<void> change_library(std::initializer_list<std::string_view> words);
   Result<void> send(const std::vector<std::string>& words);
   bool is_of_source(const std::string& text) const;
   Result<void> save() const { return save_ ? save_(of_source_) : Result<void>(); }

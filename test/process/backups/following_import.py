@@ -37,13 +37,11 @@ def caught_up(workspace, old):
 
 
 @contextlib.contextmanager
-def rewritten(port, replies, pad=True):
-    """Yields --from for a proxy that replaces texts in the server's replies with others, padded to the same length."""
-    def pump(one, other, changes):
+def proxy(port, change_request, change_reply):
+    """Yields the port of a proxy that passes all data through these functions. One that returns None closes the connection."""
+    def pump(one, other, change):
         with contextlib.suppress(OSError):
-            while data := one.recv(65536):
-                for text, replacement in changes.items():
-                    data = data.replace(text, replacement.ljust(len(text) if pad else 0))
+            while (data := one.recv(65536)) and (data := change(data)) is not None:
                 other.sendall(data)
             other.shutdown(socket.SHUT_RDWR)
 
@@ -51,9 +49,45 @@ def rewritten(port, replies, pad=True):
         with contextlib.suppress(OSError):
             while True:
                 near, far = door.accept()[0], socket.create_connection(("127.0.0.1", port))
-                for arguments in (near, far, {}), (far, near, replies):
+                for arguments in (near, far, change_request), (far, near, change_reply):
                     threading.Thread(target=pump, args=arguments, daemon=True).start()
 
     with socket.create_server(("127.0.0.1", 0)) as door:
         threading.Thread(target=accept, args=(door,), daemon=True).start()
-        yield "--from=redis://127.0.0.1:%d" % door.getsockname()[1]
+        yield door.getsockname()[1]
+
+
+@contextlib.contextmanager
+def rewritten(port, replies, pad=True):
+    """Yields --from for a proxy that replaces texts in the server's replies with others, padded to the same length."""
+    def rewrite(data):
+        for text, replacement in replies.items():
+            data = data.replace(text, replacement.ljust(len(text) if pad else 0))
+        return data
+
+    with proxy(port, lambda data: data, rewrite) as door:
+        yield "--from=redis://127.0.0.1:%d" % door
+
+
+@contextlib.contextmanager
+def interfering(node, text, action, loses_reply=False):
+    """Yields --to for a proxy that calls `action` just before the first request with `text`, or else in place of passing its reply on."""
+    seen, acted = threading.Event(), threading.Event()
+
+    def act():
+        action()
+        acted.set()
+
+    def change_request(data):
+        if text in data and not seen.is_set():
+            seen.set()
+            if not loses_reply:
+                act()
+        return data
+
+    def change_reply(data):
+        return act() if seen.is_set() and not acted.is_set() else data
+
+    with proxy(node.client, change_request, change_reply) as door:
+        yield "--to=127.0.0.1:%d" % door
+    expect(acted.is_set(), "the importer has not sent %s" % text)

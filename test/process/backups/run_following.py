@@ -14,7 +14,7 @@ import threading
 import time
 from pathlib import Path
 
-from following_import import caught_up, following, of, redis, said
+from following_import import caught_up, following, interfering, of, redis, said
 from harness.cluster import BINARY, ROOT, Cluster, expect, free_base, slot_of, wait_for
 from harness.command_line import cairnd
 from harness.resp import Client, Error, encode
@@ -311,14 +311,24 @@ def own_libraries_stay(workspace):
         expect_libraries("reused")
 
 
-def follow_for_a_while(workspace, old, node, *commands):
-    with following(workspace, old, to(node)) as importer:
+@contextlib.contextmanager
+def followed(workspace, old, target):
+    """Yields a function that runs commands on the source, and returns when the cluster has them."""
+    def on_source(*commands):
+        run_all(old, commands)
+        caught_up(workspace, old)
+
+    with following(workspace, old, target) as importer:
         try:
             caught_up(workspace, old)
-            run_all(old, commands)
-            caught_up(workspace, old)
+            yield on_source
         finally:
             importer.terminate()
+
+
+def follow_for_a_while(workspace, old, node, *commands):
+    with followed(workspace, old, to(node)) as on_source:
+        on_source(*commands)
 
 
 def shared_library_and_files(workspace):
@@ -373,6 +383,67 @@ def shared_library_and_files(workspace):
         for _ in range(2):
             cairnd("import", to(node), file)
             expect(new("FCALL", "h", 0) == 1, "the last text of the library")
+
+
+def libraries_beside_an_application(workspace):
+    """An application uses the name of an imported library at the worst moments, and keeps its library."""
+    node = Cluster(workspace.path, 1, FEW_RANGES).start().nodes[0]
+    delete, flush = ("FUNCTION", "DELETE", "a"), ("FUNCTION", "FLUSH")
+
+    def load(name, *functions):
+        lines = ("redis.register_function('%s', function() return 1 end)" % function for function in functions)
+        return "FUNCTION", "LOAD", "REPLACE", "\n".join(("#!lua name=" + name, *lines))
+
+    @contextlib.contextmanager
+    def new_import(target):
+        with redis(workspace) as old, followed(workspace, old, target) as on_source:
+            yield on_source
+        cairnd("import", to(node), "--abort", cwd=workspace.path)
+        run_all(new, [("FLUSHALL",)])
+
+    with node.client_connection() as new:
+        def expect_only_then_flush(*loads):
+            texts = sorted(library[-1].decode() for library in new("FUNCTION", "LIST", "WITHCODE"))
+            expect(texts == [words[-1] for words in loads], "the cluster has the libraries %s" % texts)
+            run_all(new, [flush])
+
+        def by_application(*commands):
+            return lambda: run_all(new, commands)
+
+        # The application replaces the library, and goes back to the source's text after the source has deleted it.
+        with new_import(to(node)) as on_source:
+            on_source(load("a", "f"))
+            run_all(new, [load("a", "mine")])
+            on_source(delete)
+            run_all(new, [load("a", "f")])
+            on_source(flush)
+        expect_only_then_flush(load("a", "f"))
+
+        with interfering(node, b"name=a", by_application(load("a", "f"))) as target, new_import(target) as on_source:
+            on_source(load("a", "f"), delete)
+        expect_only_then_flush(load("a", "f"))
+
+        with interfering(node, b"\r\nDELETE\r\n", by_application(load("a", "mine")), loses_reply=True) as target, new_import(target) as on_source:
+            on_source(load("a", "f"), delete)
+        expect_only_then_flush(load("a", "mine"))
+
+        for text in b"'f'", b"'g'":  # A library stays the source's if the reply to its LOAD, or to its REPLACE, is lost.
+            with interfering(node, text, by_application(), loses_reply=True) as target, new_import(target) as on_source:
+                on_source(load("a", "f"), load("a", "g"), delete)
+            expect_only_then_flush()
+
+        # The file moves a function out of b, so the import deletes b before it loads both libraries.
+        file = Path(workspace.path, "file")
+        file.write_bytes(encode(*load("a", "f")) + encode(*load("b", "g")))
+        run_all(new, [load("b", "f")])
+        with interfering(node, b"name=a", by_application(load("b", "mine"))) as target:
+            cairnd("import", target, file, "--existing", "replace", code=1, says="already exists")
+        expect_only_then_flush(load("a", "f"), load("b", "mine"))
+
+        file.write_bytes(encode(*load("a", "f", "x", "X")) + encode(*load("b", "g")))
+        run_all(new, [load("b", "f")])
+        cairnd("import", to(node), file, "--existing", "replace", code=1, says="differ only in case")
+        expect_only_then_flush(load("b", "f"))
 
 
 def file_calls_functions(workspace):
@@ -622,6 +693,7 @@ def main():
     runner.check("following_kills", lambda workspace: live_under_kills(workspace, ("importer", "link", "split", "importer", "leader")))
     runner.check("following_own_libraries_stay", own_libraries_stay)
     runner.check("following_shared_library_and_files", shared_library_and_files)
+    runner.check("following_libraries_beside_an_application", libraries_beside_an_application)
     runner.check("following_file_calls_functions", file_calls_functions)
     runner.check("following_shared_library_and_spools", shared_library_and_spools)
     runner.check("following_libraries_before_keys", libraries_before_keys)
