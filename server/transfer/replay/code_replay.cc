@@ -3,24 +3,14 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <utility>
 
 #include "base/checksum.h"
 #include "server/resp/error_texts.h"
 
 namespace cairn::server::transfer {
 namespace {
-
-constexpr int kLostRepliesMax = 20;
-
-// Requires: `attempt` begins by fetching the libraries, which shows whether the unanswered change has taken effect.
-Result<void> repeat_after_lost_reply(const std::function<Result<void>()>& attempt) {
-  for (int lost = 1;; ++lost) {
-    Result<void> done = attempt();
-    if (done || done.error().code != ErrorCode::kOutcomeUnknown) return done;
-    if (lost == kLostRepliesMax) return Error{ErrorCode::kUnavailable, done.error().message};
-  }
-}
-
+constexpr int kLostRepliesMax = 20;  // In a row, without progress between them.
 }  // namespace
 
 Result<void> CodeReplay::load_libraries_and_scripts(const Plan& plan) {
@@ -46,13 +36,24 @@ Result<void> CodeReplay::replay_words(const std::vector<std::string>& words) {
   return load_libraries(libraries);
 }
 
+// Requires: `attempt` begins by fetching the libraries. An unanswered change may still take effect after that.
+Result<void> CodeReplay::repeat_after_lost_reply(const std::function<Result<void>()>& attempt) {
+  for (int lost = 0;;) {
+    const LibraryHashes before = of_source_;
+    Result<void> done = attempt();
+    if (done || done.error().code != ErrorCode::kOutcomeUnknown) return done;
+    lost = of_source_ == before ? lost + 1 : 1;
+    if (lost == kLostRepliesMax) return Error{ErrorCode::kUnavailable, done.error().message};
+  }
+}
+
 Result<void> CodeReplay::load_libraries(const LibraryTexts& libraries) {
   if (libraries.empty()) return {};
   return repeat_after_lost_reply([&] { return try_to_load_libraries(libraries); });
 }
 
 Result<void> CodeReplay::try_to_load_libraries(const LibraryTexts& libraries) {
-  CAIRN_TRY(LibraryTexts present, fetch_libraries_and_forget_absent());
+  CAIRN_TRY(LibraryTexts present, fetch_libraries_and_forget_absent(libraries));
   for (const auto& [name, text] : libraries) {
     if (!present.contains(name) || present.at(name) == text || is_of_source(present.at(name))) continue;
     return Error{ErrorCode::kInUse,
@@ -82,22 +83,25 @@ Result<void> CodeReplay::load_library(const std::string& name, const std::string
       present.erase(other);
     }
   }
-  of_source_.insert(hash64(text));
+  const bool is_first_try = of_source_.insert(hash64(text)).second;
   CAIRN_TRY_VOID(save());
-  if (!present.contains(name)) return add_library(name, text);
+  if (!present.contains(name)) return add_library(name, text, is_first_try);
   CAIRN_TRY_VOID(change_library({"FUNCTION", "LOAD", "REPLACE", text}));
   of_source_.erase(hash64(present.at(name)));
   return save();
 }
 
-// An application may have taken the name since the cluster's libraries were fetched, so this sends no REPLACE. If it
-// has loaded the same text, the import can go on, but the library is the application's.
-Result<void> CodeReplay::add_library(const std::string& name, const std::string& text) {
+// An application may have taken the name since the cluster's libraries were fetched, so this sends no REPLACE. If the
+// same text is there, the import can go on. The library is then the application's, unless an earlier try may have
+// loaded it.
+Result<void> CodeReplay::add_library(const std::string& name, const std::string& text, bool is_first_try) {
   Result<void> loaded = change_library({"FUNCTION", "LOAD", text});
   if (loaded || loaded.error().code == ErrorCode::kUnavailable || loaded.error().code == ErrorCode::kOutcomeUnknown)
     return loaded;
-  of_source_.erase(hash64(text));
-  CAIRN_TRY_VOID(save());
+  if (is_first_try) {
+    of_source_.erase(hash64(text));
+    CAIRN_TRY_VOID(save());
+  }
   CAIRN_TRY(const LibraryTexts present, fetch_libraries_and_forget_absent());
   return present.contains(name) && present.at(name) == text ? Result<void>() : loaded;
 }
@@ -122,12 +126,14 @@ Result<void> CodeReplay::delete_library(const std::string& name, const std::stri
 }
 
 // An application may have replaced or deleted a library of the source. If it loads that text again later, the library
-// is its own.
-Result<LibraryTexts> CodeReplay::fetch_libraries_and_forget_absent() {
+// is its own. The texts in `loading` are not forgotten, because an unanswered LOAD of them may still be committing.
+Result<LibraryTexts> CodeReplay::fetch_libraries_and_forget_absent(const LibraryTexts& loading) {
   CAIRN_TRY(LibraryTexts present, fetch_function_libraries(target_));
   LibraryHashes remaining;
-  for (const auto& [name, text] : present) {
-    if (is_of_source(text)) remaining.insert(hash64(text));
+  for (const LibraryTexts* libraries : {&std::as_const(present), &loading}) {
+    for (const auto& [name, text] : *libraries) {
+      if (is_of_source(text)) remaining.insert(hash64(text));
+    }
   }
   if (remaining != of_source_) {
     of_source_ = std::move(remaining);

@@ -28,12 +28,13 @@ class CodeReplay {
  private:
   Result<void> replay_words(const std::vector<std::string>& words);
   Result<void> load_libraries(const LibraryTexts& libraries);
+  Result<void> repeat_after_lost_reply(const std::function<Result<void>()>& attempt);
   Result<void> try_to_load_libraries(const LibraryTexts& libraries);
   Result<void> try_to_delete_libraries(std::optional<std::string_view> only);
   Result<void> load_library(const std::string& name, const std::string& text, LibraryTexts& present);
-  Result<void> add_library(const std::string& name, const std::string& text);
+  Result<void> add_library(const std::string& name, const std::string& text, bool is_first_try);
   Result<void> delete_library(const std::string& name, const std::string& text);
-  Result<LibraryTexts> fetch_libraries_and_forget_absent();
+  Result<LibraryTexts> fetch_libraries_and_forget_absent(const LibraryTexts& loading = {});
   // Fails with kOutcomeUnknown if the reply is lost.
   Result<void> change_library(std::initializer_list<std::string_view> words);
   Result<void> send(const std::vector<std::string>& words);

@@ -14,7 +14,7 @@ import threading
 import time
 from pathlib import Path
 
-from following_import import caught_up, following, interfering, of, redis, said
+from following_import import caught_up, following, interfering, of, proxy, redis, said
 from harness.cluster import BINARY, ROOT, Cluster, expect, free_base, slot_of, wait_for
 from harness.command_line import cairnd
 from harness.resp import Client, Error, encode
@@ -446,6 +446,28 @@ def libraries_beside_an_application(workspace):
         expect_only_then_flush(load("b", "f"))
 
 
+def libraries_after_lost_requests(workspace):
+    """The first LOAD of each library loses its connection, and takes effect only after the import's next look, as in a failover."""
+    node = Cluster(workspace.path, 1, FEW_RANGES).start().nodes[0]
+    texts = [b"#!lua name=l%d\nredis.register_function('f%d', function() return 1 end)" % (number, number) for number in range(25)]
+    delayed = set()
+
+    def delay_first_load(data):
+        for text in (text for text in texts if text in data):
+            if text not in delayed:
+                delayed.add(text)
+                return None
+            run_all(late, [("FUNCTION", "LOAD", text)])
+        return data
+
+    with redis(workspace) as old, node.client_connection() as late, proxy(node.client, delay_first_load, lambda data: data) as door:
+        run_all(old, [("FUNCTION", "LOAD", text) for text in texts])
+        with followed(workspace, old, "--to=127.0.0.1:%d" % door) as on_source:
+            expect(len(late("FUNCTION", "LIST")) == len(delayed) == len(texts), said(workspace))
+            on_source(("FUNCTION", "FLUSH"))
+        expect(late("FUNCTION", "LIST") == [], "the import has taken its own libraries for an application's")
+
+
 def file_calls_functions(workspace):
     """Redis writes no FCALL into its files. One from elsewhere runs, unless the library changes after it."""
     node = Cluster(workspace.path, 1, FEW_RANGES).start().nodes[0]
@@ -694,6 +716,7 @@ def main():
     runner.check("following_own_libraries_stay", own_libraries_stay)
     runner.check("following_shared_library_and_files", shared_library_and_files)
     runner.check("following_libraries_beside_an_application", libraries_beside_an_application)
+    runner.check("following_libraries_after_lost_requests", libraries_after_lost_requests)
     runner.check("following_file_calls_functions", file_calls_functions)
     runner.check("following_shared_library_and_spools", shared_library_and_spools)
     runner.check("following_libraries_before_keys", libraries_before_keys)
